@@ -61,11 +61,10 @@ void guest_left(struct mk_inst *i, struct mk_store *st, const struct mk_jid *use
 
 struct overdue { struct mk_map_item item; struct mk_jid *user; bool is_online; };
 
-static void mark_online(struct mk_inst *i, struct mk_session *s, void *by_address)
+static void mark_online(struct mk_inst *, struct mk_session *s, void *by_address)
 {
 	struct overdue *o = MK_MAP_GET(by_address, mk_jid_bare(mk_session_jid(s)), struct overdue, item);
 
-	(void)i;
 	if (o != NULL)
 		o->is_online = true;
 }
@@ -123,13 +122,12 @@ static void clean(struct mk_inst *i, struct mk_store *st)
 		clean_page(i, st, page);
 }
 
-static int is_guest(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
+static int is_guest(struct mk_inst *, struct mk_store *st, const struct mk_jid *user)
 {
 	const struct mk_value key[] = { mk_text(mk_jid_domain(user)), mk_text(mk_jid_local(user)) };
 	struct mk_row row;
 	const enum mk_store_status s = mk_get(st, &guests, key, &row);
 
-	(void)i;
 	return s == MK_STORE_OK ? 1 : mk_store_failure(s);
 }
 

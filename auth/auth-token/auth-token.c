@@ -141,14 +141,13 @@ static enum mk_store_status number_make(struct mk_store *st, const struct mk_jid
 }
 
 /* A number that was made here may stand for a revocation, so it is never replaced. */
-static int import(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, const struct mk_elem *e,
+static int import(struct mk_inst *, struct mk_store *st, const struct mk_jid *user, const struct mk_elem *e,
 	struct mk_portable *p)
 {
 	struct mk_account_record record = { .size = sizeof record };
 	int64_t sequence, number;
 	uint64_t version;
 
-	(void)i;
 	if (mk_parse_int(mk_strz(mk_elem_attr(e, "sequence")), 1, IMPORTED_MAX, &sequence) < 0)
 		return -MK_EINVAL;
 	if (mk_account_record(st, user, &record) < 0 ||
@@ -427,10 +426,9 @@ static enum mk_sasl_result step_stored(struct mk_inst *i, struct mk_sasl *x, str
 	return r;
 }
 
-static enum mk_sasl_result step(struct mk_inst *i, struct mk_sasl *x, struct mk_str data,
+static enum mk_sasl_result step(struct mk_inst *, struct mk_sasl *x, struct mk_str,
 	bool has_data)
 {
-	(void)i, (void)data;
 	if (has_data)
 		return MK_SASL_JOB;
 	/* An empty challenge asks for the initial response (RFC 4422 5.1). */

@@ -327,9 +327,8 @@ static enum mk_sasl_result step_stored(struct mk_inst *i, struct mk_sasl *x, str
 	return r;
 }
 
-static enum mk_sasl_result step(struct mk_inst *i, struct mk_sasl *x, struct mk_str data, bool has_data)
+static enum mk_sasl_result step(struct mk_inst *, struct mk_sasl *x, struct mk_str, bool has_data)
 {
-	(void)i, (void)data;
 	if (has_data)
 		return MK_SASL_JOB;
 	/* An empty challenge asks for the initial response (RFC 4422 5.1). */
@@ -339,13 +338,12 @@ static enum mk_sasl_result step(struct mk_inst *i, struct mk_sasl *x, struct mk_
 
 /* ---- the source ------------------------------------------------------------------------------- */
 
-static enum mk_auth_answer exists(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
+static enum mk_auth_answer exists(struct mk_inst *i, struct mk_store *, const struct mk_jid *)
 {
-	(void)st, (void)user;
 	return ((const struct conf *)mk_inst_conf(i))->users == EVERYBODY ? MK_AUTH_YES : MK_AUTH_UNKNOWN;
 }
 
-static bool has_scram(struct mk_inst *i, enum mk_hash h) { (void)i, (void)h; return false; }
+static bool has_scram(struct mk_inst *, enum mk_hash) { return false; }
 
 static const struct mk_source source = { .size = sizeof source, .name = "certificates", .exists = exists,
 	.has_scram = has_scram };
@@ -419,9 +417,8 @@ static const struct mk_metric *const metrics[] = { [M_LOGINS] = &logins, [M_REFU
 static const struct mk_table *const tables[] = { &own_table, NULL };
 static const char *const gives[] = { "svc:client-certificates/1", NULL };
 
-static void requirements(struct mk_requirements *r, const void *conf)
+static void requirements(struct mk_requirements *r, const void *)
 {
-	(void)conf;
 	mk_require_listener_with(r, "client_certificates", "nobody can log in with a certificate");
 }
 

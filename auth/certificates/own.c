@@ -94,13 +94,12 @@ const char *own_note(struct mk_arena *a, struct mk_str der, enum own what)
 }
 
 /* A session has the limits of the login that has opened it, or resumed it last. */
-static void on_login(struct mk_inst *i, const struct mk_ev_session *ev)
+static void on_login(struct mk_inst *, const struct mk_ev_session *ev)
 {
 	struct mk_stream *st = mk_session_stream(ev->session);
 	const char *note = st != NULL ? mk_stream_noted(st, OWN_NOTE) : NULL;
 	struct shown *s;
 
-	(void)i;
 	if (note == NULL || strlen(note) != X509_PRINT) {
 		if (st != NULL && mk_session_slot_peek(ev->session, slot) != NULL)
 			mk_session_slot_clear(ev->session, slot);
@@ -111,23 +110,21 @@ static void on_login(struct mk_inst *i, const struct mk_ev_session *ev)
 	memcpy(s->print, note + 1, X509_PRINT);
 }
 
-static int pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_session *s, const void *data,
+static int pack(struct mk_inst *, const struct mk_entity *, const struct mk_session *, const void *data,
 	struct mk_pack *p)
 {
 	const struct shown *shown = data;
 
-	(void)i, (void)e, (void)s;
 	mk_pack_int(p, shown->may_manage);
 	mk_pack_str(p, mk_strz(shown->print));
 	return 0;
 }
 
-static int unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *s, void *data,
-	struct mk_unpack *u, uint32_t version)
+static int unpack(struct mk_inst *, struct mk_entity *, struct mk_session *, void *data,
+	struct mk_unpack *u, uint32_t)
 {
 	struct shown *shown = data;
 
-	(void)i, (void)e, (void)s, (void)version;
 	shown->may_manage = mk_unpack_int(u, 0, 1);
 	struct mk_str print = mk_unpack_str(u);
 	if (print.n != X509_PRINT - 1)
@@ -145,9 +142,8 @@ int own_load(struct mk_module *m)
 	return mk_slot_register(m, &shown, &slot);
 }
 
-static bool is_certificate_session(struct mk_inst *i, const struct mk_session *s)
+static bool is_certificate_session(struct mk_inst *, const struct mk_session *s)
 {
-	(void)i;
 	return mk_session_slot_peek(s, slot) != NULL;
 }
 
@@ -187,7 +183,7 @@ static struct mk_str revoked_name(struct mk_arena *a, const char *print)
 	return mk_strz(mk_arena_printf(a, "\x01%s", print));
 }
 
-static bool look_up(struct mk_inst *i, struct mk_store *st, void *data)
+static bool look_up(struct mk_inst *, struct mk_store *st, void *data)
 {
 	struct check *c = data;
 	const struct mk_value key[] = { mk_text(mk_jid_domain(c->user)), mk_text(mk_jid_local(c->user)),
@@ -195,16 +191,14 @@ static bool look_up(struct mk_inst *i, struct mk_store *st, void *data)
 	struct mk_row row;
 	enum mk_store_status s = mk_get(st, &own_table, key, &row);
 
-	(void)i;
 	c->is_revoked = s == MK_STORE_OK;
 	return s <= MK_STORE_NOTFOUND;
 }
 
-static void looked_up(struct mk_inst *i, void *data)
+static void looked_up(struct mk_inst *, void *data)
 {
 	struct check *c = data;
 
-	(void)i;
 	if (c->is_revoked && mk_session_is_open(c->session))
 		mk_session_end(c->session, "not-authorized", "the certificate was revoked");
 	mk_session_unref(&c->session);
@@ -212,12 +206,11 @@ static void looked_up(struct mk_inst *i, void *data)
 	mk_free(c);
 }
 
-static void check_one(struct mk_inst *i, struct mk_session *s, void *data)
+static void check_one(struct mk_inst *i, struct mk_session *s, void *)
 {
 	const struct shown *shown = mk_session_slot_peek(s, slot);
 	struct check *c;
 
-	(void)data;
 	if (shown == NULL || shown->print[0] == '\0')
 		return;
 	c = mk_alloc(sizeof *c);
@@ -228,9 +221,8 @@ static void check_one(struct mk_inst *i, struct mk_session *s, void *data)
 }
 
 /* Meanwhile a certificate may have been revoked on another node, which could not reach its sessions. */
-static void has_missed(struct mk_inst *i, struct mk_str key)
+static void has_missed(struct mk_inst *i, struct mk_str)
 {
-	(void)key;
 	if (mk_worker_here() == 0)
 		mk_sessions_visit(i, check_one, NULL, NULL);
 }
@@ -264,7 +256,7 @@ static int refuse(struct mk_iq_req *r, uint16_t error, const char *text)
 }
 
 /* 2.1 */
-static int append(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
+static int append(struct mk_inst *, struct mk_iq_req *r, struct mk_store *st)
 {
 	const struct mk_elem *e = mk_iq_payload(r);
 	struct mk_str name = child_text(e, "name"), der = decoded(mk_iq_arena(r), child_text(e, "x509cert"));
@@ -274,7 +266,6 @@ static int append(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 	struct x509_names names;
 	struct mk_rows rows;
 
-	(void)i;
 	if (name.n == 0 || name.n > NAME_MAX_BYTES)
 		return refuse(r, MK_ERR_BAD_REQUEST, "The certificate needs a name.");
 	if (der.n == 0 || !x509_read(mk_iq_arena(r), der, &names))
@@ -300,13 +291,12 @@ static int append(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 }
 
 /* 2.2 */
-static int list(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
+static int list(struct mk_inst *, struct mk_iq_req *r, struct mk_store *st)
 {
 	struct mk_arena *a = mk_iq_arena(r);
 	struct mk_elem *items = mk_elem_new(a, "items", NS_SASLCERT);
 	struct mk_rows rows;
 
-	(void)i;
 	if (read_all(st, mk_iq_to(r), &rows) != MK_STORE_OK)
 		return -MK_EAGAIN;
 	for (uint32_t x = 0; x < rows.n; x++) {
@@ -344,13 +334,12 @@ static int not_found(struct mk_iq_req *r, enum mk_store_status s)
 }
 
 /* 2.3 */
-static int disable(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
+static int disable(struct mk_inst *, struct mk_iq_req *r, struct mk_store *st)
 {
 	enum mk_store_status s;
 	struct mk_value key[3];
 	struct mk_row row;
 
-	(void)i;
 	if (!find_named(r, st, key, &row, &s))
 		return not_found(r, s);
 	s = mk_delete(st, &own_table, key);
@@ -361,14 +350,13 @@ static int disable(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 }
 
 /* 2.4: the row is kept, under a name that no client can send. */
-static int revoke(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
+static int revoke(struct mk_inst *, struct mk_iq_req *r, struct mk_store *st)
 {
 	char *print = mk_arena_alloc(mk_iq_arena(r), X509_PRINT);
 	enum mk_store_status s;
 	struct mk_value key[3], gone[COLS];
 	struct mk_row row;
 
-	(void)i;
 	if (!find_named(r, st, key, &row, &s))
 		return not_found(r, s);
 	x509_print(mk_value_str(&row.v[COL_DER]), print);
@@ -383,12 +371,11 @@ static int revoke(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 	return 0;
 }
 
-static void revoked(struct mk_inst *i, struct mk_iq_req *r, int err)
+static void revoked(struct mk_inst *, struct mk_iq_req *r, int err)
 {
 	const char *print = *mk_iq_data(r);
 	const struct mk_entity *e = mk_iq_entity(r);
 
-	(void)i;
 	if (err < 0 || print == NULL)
 		return;
 	print = mk_arena_strdup(mk_turn_arena(), print);
@@ -415,9 +402,8 @@ static bool may_change(struct mk_iq_req *r)
 
 /* Security considerations: XEP-0077 does not ask for the old password, so a stolen certificate would take
  * over the account. */
-static enum mk_verdict guard_password(struct mk_inst *i, struct mk_ev_stanza *ev)
+static enum mk_verdict guard_password(struct mk_inst *, struct mk_ev_stanza *ev)
 {
-	(void)i;
 	if (ev->session == NULL || mk_session_slot_peek(ev->session, slot) == NULL ||
 	    !mk_str_eq(mk_jid_domain(ev->to), mk_jid_domain(ev->from)))
 		return MK_NEXT;
@@ -428,21 +414,18 @@ static enum mk_verdict guard_password(struct mk_inst *i, struct mk_ev_stanza *ev
 	return mk_ev_refuse(ev, MK_ERR_NOT_AUTHORIZED, "Log in with your password to change it.");
 }
 
-static enum mk_verdict on_append(struct mk_inst *i, struct mk_iq_req *r)
+static enum mk_verdict on_append(struct mk_inst *, struct mk_iq_req *r)
 {
-	(void)i;
 	return may_change(r) ? mk_iq_job(r, append) : MK_DONE;
 }
 
-static enum mk_verdict on_disable(struct mk_inst *i, struct mk_iq_req *r)
+static enum mk_verdict on_disable(struct mk_inst *, struct mk_iq_req *r)
 {
-	(void)i;
 	return may_change(r) ? mk_iq_job(r, disable) : MK_DONE;
 }
 
-static enum mk_verdict on_revoke(struct mk_inst *i, struct mk_iq_req *r)
+static enum mk_verdict on_revoke(struct mk_inst *, struct mk_iq_req *r)
 {
-	(void)i;
 	return may_change(r) ? mk_iq_job_then(r, revoke, revoked) : MK_DONE;
 }
 

@@ -138,14 +138,13 @@ static int list(struct mk_inst *i, struct mk_store *st, const struct mk_jid *use
 }
 
 /* A failure must not refuse the login, and the next one repeats the write. */
-static void used(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, int64_t id)
+static void used(struct mk_inst *, struct mk_store *st, const struct mk_jid *user, int64_t id)
 {
 	const struct mk_value key[] = { mk_text(mk_jid_domain(user)), mk_text(mk_jid_local(user)),
 		mk_int(id) };
 	const int64_t now = mk_wall_ms();
 	struct mk_row row;
 
-	(void)i;
 	if (mk_get(st, &device_table, key, &row) == MK_STORE_OK && llabs(now - row.v[D_USED].as.i) >= HOUR_MS)
 		update(st, &row, D_USED, now);
 }
@@ -180,9 +179,8 @@ static int start(struct mk_inst *i)
 }
 
 /* Nothing is derived from the settings. A restart would refuse the devices for a moment. */
-static int reload(struct mk_inst *i, const void *conf, struct mk_diag *d)
+static int reload(struct mk_inst *, const void *, struct mk_diag *)
 {
-	(void)i, (void)conf, (void)d;
 	return 0;
 }
 

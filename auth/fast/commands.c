@@ -11,14 +11,13 @@ static const struct mk_arg revoke_args[] = { USER,
 	{ "client", MK_ARG_TEXT, true, "only this one, as `fast list` names it" },
 	{ "dry-run", MK_ARG_FLAG, true, "only count them" }, { 0 } };
 
-static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+static int run_list(struct mk_inst *, struct mk_cmd *c, struct mk_store *st)
 {
 	const struct mk_jid *user = mk_cmd_arg_account(c, "user", st);
 	struct mk_range range = { .size = sizeof range, .limit = 1000 };
 	struct mk_account_record record = { .size = sizeof record };
 	struct mk_rows rows;
 
-	(void)i;
 	if (user == NULL)
 		return -MK_ENOENT;
 	struct mk_value partition[] = { mk_text(mk_jid_domain(user)), mk_text(mk_jid_local(user)) };

@@ -426,10 +426,9 @@ static enum mk_sasl_result login(const struct login *l, struct mk_store *st)
 	return refused(l, M_FAILED, "temporary-auth-failure");
 }
 
-static enum mk_sasl_result step(struct mk_inst *i, struct mk_sasl *x, struct mk_str data,
+static enum mk_sasl_result step(struct mk_inst *i, struct mk_sasl *x, struct mk_str,
 	bool has_data)
 {
-	(void)data;
 	if (has_data)
 		return MK_SASL_JOB;
 	mk_metric_add(i, M_MALFORMED, 1);
@@ -485,11 +484,10 @@ static bool has_expired(const struct mk_value *row)
 }
 
 /* For accounts that never log in again. */
-static void expire(struct mk_inst *i, struct mk_store *st)
+static void expire(struct mk_inst *, struct mk_store *st)
 {
 	struct mk_cursor all = { .table = &fast_tokens };
 
-	(void)i;
 	MK_EACH_ROW(row, st, &all)
 		if (has_expired(row->v))
 			mk_delete(st, &fast_tokens, row->v);
@@ -613,10 +611,9 @@ static void on_request(struct mk_inst *i, struct mk_stream *st, const struct mk_
 }
 
 /* Nothing is left to do for a token login after step_stored. */
-static void on_fast(struct mk_inst *i, struct mk_stream *st, const struct mk_elem *request,
-	struct mk_elem *reply)
+static void on_fast(struct mk_inst *, struct mk_stream *, const struct mk_elem *,
+	struct mk_elem *)
 {
-	(void)i, (void)st, (void)request, (void)reply;
 }
 
 /* ---- revoking ------------------------------------------------------------------------------ */

@@ -327,9 +327,8 @@ static bool has_scram(struct mk_inst *i, enum mk_hash h)
 	return c->passwords != CHECKED && mk_scram_hashes(&c->hashes) >> h & 1;
 }
 
-static unsigned iterations(struct mk_inst *i, enum mk_hash h)
+static unsigned iterations(struct mk_inst *i, enum mk_hash)
 {
-	(void)h;
 	return (unsigned)((const struct conf *)mk_inst_conf(i))->iterations;
 }
 

@@ -234,11 +234,10 @@ static void tell(struct mk_inst *i, enum mk_auth_answer a, const char *why, cons
 
 /* A value that is not a token may be a password for the next source. */
 static enum mk_auth_answer plain(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
-	struct mk_str typed, struct mk_str prepared)
+	struct mk_str typed, struct mk_str)
 {
 	struct verdict v;
 
-	(void)prepared;
 	if (!token_is_one(typed))
 		return MK_AUTH_UNKNOWN;
 	v = check_token(i, st, mk_jid_domain(user), typed);
@@ -285,9 +284,8 @@ static void refresh(struct mk_inst *i, struct mk_store *st)
 	keys_unref(&k);
 }
 
-static enum mk_auth_answer exists(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
+static enum mk_auth_answer exists(struct mk_inst *i, struct mk_store *, const struct mk_jid *)
 {
-	(void)st, (void)user;
 	return ((const struct conf *)mk_inst_conf(i))->users == EVERYBODY ? MK_AUTH_YES : MK_AUTH_UNKNOWN;
 }
 
@@ -302,7 +300,7 @@ static int remove_user(struct mk_inst *i, struct mk_store *st, const struct mk_j
 	return mk_workaround(i, &wa_removal) ? 1 : -MK_EPERM;
 }
 
-static bool has_scram(struct mk_inst *i, enum mk_hash h) { (void)i, (void)h; return false; }
+static bool has_scram(struct mk_inst *, enum mk_hash) { return false; }
 
 static unsigned threads(struct mk_inst *i)
 {
@@ -403,11 +401,10 @@ static int start(struct mk_inst *i)
 }
 
 /* The old keys count no more. */
-static int reload(struct mk_inst *i, const void *conf, struct mk_diag *d)
+static int reload(struct mk_inst *i, const void *, struct mk_diag *)
 {
 	struct state *s = mk_inst_data(i);
 
-	(void)conf, (void)d;
 	key_cache_clear(s->keys);
 	return 0;
 }

@@ -10,7 +10,7 @@
 
 static struct mk_arena *arena;
 
-static void test_messages(void **state)
+static void test_messages(void **)
 {
 	static const struct { const char *text, *authzid, *token; } cases[] = {
 		/* 4.1, 4.3 */
@@ -20,7 +20,6 @@ static void test_messages(void **state)
 		{ "y,a=a=2Cb=3Dc@x,\1auth=bearer t=.x\1\1", "a,b=c@x", "t=.x" } };
 	struct message m;
 
-	(void)state;
 	for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
 		assert_true(message_read(arena, mk_strz(cases[i].text), &m));
 		assert_true(mk_str_eqz(m.authzid, cases[i].authzid));
@@ -28,7 +27,7 @@ static void test_messages(void **state)
 	}
 }
 
-static void test_what_is_wrong(void **state)
+static void test_what_is_wrong(void **)
 {
 	static const char *const texts[] = { "", "\1", "n", "n,", "n,,", "n,,\1", "n,,\1\1", "n,,\1auth=Bearer x", "n,,\1auth=Bearer x\1",
 		"n,,\1auth=Basic x\1\1", "p=tls-exporter,,\1auth=Bearer x\1\1", "n,user,\1auth=Bearer x\1\1", "n,a=,\1auth=\1\1",
@@ -36,7 +35,6 @@ static void test_what_is_wrong(void **state)
 		"n,,\1auth=Bearer x\1\1more", "n,,\1host=x\1\1" };
 	struct message m;
 
-	(void)state;
 	for (size_t i = 0; i < sizeof texts / sizeof *texts; i++)
 		assert_false(message_read(arena, mk_strz(texts[i]), &m));
 }

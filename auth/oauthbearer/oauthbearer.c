@@ -174,9 +174,8 @@ static bool is_confined(struct mk_inst *i, struct mk_str secret)
 }
 
 /* Only the provider knows whose a token is. */
-static const char *claimed_user(struct mk_inst *i, struct mk_arena *a, struct mk_str text)
+static const char *claimed_user(struct mk_inst *, struct mk_arena *, struct mk_str)
 {
-	(void)i, (void)a, (void)text;
 	return NULL;
 }
 
@@ -226,13 +225,12 @@ static enum mk_auth_answer token(struct mk_inst *i, struct mk_store *st, struct 
 
 /* For clients that know PLAIN alone. */
 static enum mk_auth_answer plain(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
-	struct mk_str typed, struct mk_str prepared)
+	struct mk_str typed, struct mk_str)
 {
 	struct mk_jid *whose = NULL;
 	int64_t left_ms;
 	enum mk_auth_answer a;
 
-	(void)prepared;
 	/* Passwords must not be sent to the provider. */
 	if (!((const struct conf *)mk_inst_conf(i))->plain)
 		return MK_AUTH_UNKNOWN;
@@ -247,15 +245,14 @@ static enum mk_auth_answer plain(struct mk_inst *i, struct mk_store *st, const s
 	return a;
 }
 
-static enum mk_auth_answer exists(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
+static enum mk_auth_answer exists(struct mk_inst *i, struct mk_store *, const struct mk_jid *)
 {
 	const struct conf *c = mk_inst_conf(i);
 
-	(void)st, (void)user;
 	return c->users == EVERYBODY && c->introspection_url != NULL ? MK_AUTH_YES : MK_AUTH_UNKNOWN;
 }
 
-static bool has_scram(struct mk_inst *i, enum mk_hash h) { (void)i, (void)h; return false; }
+static bool has_scram(struct mk_inst *, enum mk_hash) { return false; }
 
 static unsigned threads(struct mk_inst *i)
 {

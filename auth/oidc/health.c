@@ -10,9 +10,8 @@
 
 #define OVERDUE_MS (2 * HOUR_MS)
 
-static void requirements(struct mk_requirements *r, const void *conf)
+static void requirements(struct mk_requirements *r, const void *)
 {
-	(void)conf;
 	mk_require_route(r, "oidc", "nobody can log in through the provider");
 }
 

@@ -253,11 +253,10 @@ struct departure {
 	const struct provider *provider;
 };
 
-static void find_provider(struct mk_inst *i, struct mk_store *st, void *data)
+static void find_provider(struct mk_inst *i, struct mk_store *, void *data)
 {
 	struct departure *d = data;
 
-	(void)st;
 	d->provider = provider_get(i, d->request->arena);
 }
 

@@ -140,12 +140,11 @@ static void stop(struct mk_inst *i)
 }
 
 /* Without an answer, any row may be from a backup. */
-static int read_restore_time(struct mk_inst *i, struct mk_store *st, void *data)
+static int read_restore_time(struct mk_inst *, struct mk_store *st, void *data)
 {
 	struct oidc *o = data;
 	const int64_t ms = mk_store_restored_ms(st);
 
-	(void)i;
 	o->restored_ms = ms >= 0 ? ms : o->started_ms;
 	return 0;
 }
@@ -175,11 +174,10 @@ static int start(struct mk_inst *i)
 	return r;
 }
 
-static int reload(struct mk_inst *i, const void *conf, struct mk_diag *d)
+static int reload(struct mk_inst *i, const void *, struct mk_diag *)
 {
 	const struct oidc *o = mk_inst_data(i);
 
-	(void)conf, (void)d;
 	key_cache_clear(o->keys);
 	return 0;
 }

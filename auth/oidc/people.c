@@ -155,12 +155,11 @@ void person_confirm(struct mk_arena *a, const struct conf *c, struct person *p, 
 
 /* ---- the credential source ---- */
 
-static enum mk_auth_answer exists(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
+static enum mk_auth_answer exists(struct mk_inst *, struct mk_store *st, const struct mk_jid *user)
 {
 	struct mk_row row;
 	const enum mk_store_status s = person_get(st, user, &row);
 
-	(void)i;
 	return s == MK_STORE_OK ? MK_AUTH_YES : s == MK_STORE_NOTFOUND ? MK_AUTH_UNKNOWN : MK_AUTH_LATER;
 }
 
@@ -174,9 +173,8 @@ static enum mk_person_state state_of(const struct mk_value *row)
 }
 
 /* It reports no id, because a name gets another subject only with the operator's consent. */
-static int states(struct mk_inst *i, struct mk_store *st, struct mk_person *const *asked, uint32_t n)
+static int states(struct mk_inst *, struct mk_store *st, struct mk_person *const *asked, uint32_t n)
 {
-	(void)i;
 	for (uint32_t first = 0; first < n; first += STATES_BATCH) {
 		MK_SCRATCH(st);
 		const uint32_t count = n - first < STATES_BATCH ? n - first : STATES_BATCH;
@@ -193,20 +191,18 @@ static int states(struct mk_inst *i, struct mk_store *st, struct mk_person *cons
 	return 0;
 }
 
-static int remove_person(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
+static int remove_person(struct mk_inst *, struct mk_store *st, const struct mk_jid *user)
 {
-	(void)i;
 	return mk_store_code(mk_delete(st, &people, key_of(st, user)));
 }
 
 /* The removal may have left the sources alone, or this plugin may have been off. */
-static int on_removed(struct mk_inst *i, struct mk_store *st, const struct mk_removal *r)
+static int on_removed(struct mk_inst *, struct mk_store *st, const struct mk_removal *r)
 {
-	(void)i;
 	return mk_store_failure(mk_delete(st, &people, key_of(st, r->user)));
 }
 
-static int list(struct mk_inst *i, struct mk_store *st, struct mk_str domain, struct mk_str after,
+static int list(struct mk_inst *, struct mk_store *st, struct mk_str domain, struct mk_str after,
 	uint32_t limit, struct mk_str **users_out)
 {
 	const struct mk_value partition = mk_text(domain), from = mk_text(after);
@@ -217,7 +213,6 @@ static int list(struct mk_inst *i, struct mk_store *st, struct mk_str domain, st
 	uint32_t n = 0, room = 64;
 	struct mk_str *users = mk_arena_alloc(a, room * sizeof *users);
 
-	(void)i;
 	MK_EACH_ROW(row, st, &all) {
 		if (n == limit)
 			break;
@@ -231,28 +226,25 @@ static int list(struct mk_inst *i, struct mk_store *st, struct mk_str domain, st
 	return all.status == MK_STORE_OK ? (int)n : mk_store_code(all.status);
 }
 
-static int count(struct mk_inst *i, struct mk_store *st, struct mk_str domain, uint64_t *count_out)
+static int count(struct mk_inst *, struct mk_store *st, struct mk_str domain, uint64_t *count_out)
 {
 	const struct mk_value partition = mk_text(domain);
 	const struct mk_range all = { .size = sizeof all };
 
-	(void)i;
 	*count_out = 0;
 	return mk_store_failure(mk_count_rows(st, &people, &partition, &all, count_out));
 }
 
-static bool has_scram(struct mk_inst *i, enum mk_hash h)
+static bool has_scram(struct mk_inst *, enum mk_hash)
 {
-	(void)i, (void)h;
 	return false;
 }
 
-static int check_new_device(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
+static int check_new_device(struct mk_inst *, struct mk_store *st, const struct mk_jid *user)
 {
 	struct mk_row row;
 	const enum mk_store_status s = person_get(st, user, &row);
 
-	(void)i;
 	if (s > MK_STORE_NOTFOUND)
 		return -MK_EAGAIN;
 	return s == MK_STORE_OK && person_of(&row).state == STATE_LAPSED ? -MK_EPERM : 0;

@@ -41,11 +41,10 @@ static enum mk_auth_answer exists(struct mk_inst *i, struct mk_store *st, const 
 
 /* Tries only the password as typed: a second attempt would count towards a lockout. */
 static enum mk_auth_answer plain(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
-	struct mk_str typed, struct mk_str prepared)
+	struct mk_str typed, struct mk_str)
 {
 	const struct pool_conf p = how(i);
 
-	(void)prepared;
 	return auth_helper_plain(i, st, &p, user, typed, MK_STR_NONE,
 		((const struct conf *)mk_inst_conf(i))->remember);
 }

@@ -77,9 +77,8 @@ static void mutex_free(void *m)
 }
 
 /* Supplies libsasl2's options, instead of its own configuration files. */
-static int option(void *context, const char *plugin, const char *name, const char **result, unsigned *n)
+static int option(void *, const char *, const char *name, const char **result, unsigned *n)
 {
-	(void)context, (void)plugin;
 	*result = strcmp(name, "keytab") == 0 ? library.keytab
 		: strcmp(name, "mech_list") == 0 ? "GSSAPI GS2-KRB5" : NULL;
 	if (n != NULL && *result != NULL)
@@ -87,20 +86,16 @@ static int option(void *context, const char *plugin, const char *name, const cha
 	return *result != NULL ? SASL_OK : SASL_FAIL;
 }
 
-static int on_log(void *context, int level, const char *message)
+static int on_log(void *, int level, const char *message)
 {
-	(void)context;
 	mk_log(NULL, level <= SASL_LOG_ERR ? MK_WARN : MK_DEBUG, "libsasl2 says", "text=%s", message);
 	return SASL_OK;
 }
 
 /* Accepts any authorization identity here; it is checked afterwards. */
-static int any_user(sasl_conn_t *c, void *context, const char *wanted, unsigned wanted_n, const char *known,
-	unsigned known_n, const char *realm, unsigned realm_n, struct propctx *more)
+static int any_user(sasl_conn_t *, void *, const char *, unsigned, const char *,
+	unsigned, const char *, unsigned, struct propctx *)
 {
-	(void)c, (void)context, (void)wanted, (void)wanted_n, (void)known, (void)known_n, (void)realm,
-		(void)realm_n,
-	(void)more;
 	return SASL_OK;
 }
 
@@ -135,11 +130,10 @@ static int library_begin(struct mk_inst *i, const struct conf *c)
 
 struct exchange { sasl_conn_t *conn; };
 
-static void on_end(struct mk_inst *i, void *state)
+static void on_end(struct mk_inst *, void *state)
 {
 	struct exchange *e = state;
 
-	(void)i;
 	if (e->conn != NULL)
 		sasl_dispose(&e->conn);
 }
@@ -265,9 +259,8 @@ static enum mk_sasl_result step_gs2(struct mk_inst *i, struct mk_sasl *x, struct
 }
 
 /* Key tables are files, so all of it runs in jobs. */
-static enum mk_sasl_result step(struct mk_inst *i, struct mk_sasl *x, struct mk_str data, bool has_data)
+static enum mk_sasl_result step(struct mk_inst *, struct mk_sasl *x, struct mk_str, bool has_data)
 {
-	(void)i, (void)data;
 	if (has_data)
 		return MK_SASL_JOB;
 	/* An empty challenge asks for the initial response (RFC 4422 5.1). */
@@ -281,20 +274,18 @@ static const struct mk_mech mechs[] = { MECH("GSSAPI", step_gssapi), MECH("GS2-K
 
 /* ---- saslauthd --------------------------------------------------------------------------------- */
 
-static enum mk_auth_answer exists(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
+static enum mk_auth_answer exists(struct mk_inst *i, struct mk_store *, const struct mk_jid *)
 {
-	(void)st, (void)user;
 	return ((const struct conf *)mk_inst_conf(i))->users == EVERYBODY ? MK_AUTH_YES : MK_AUTH_UNKNOWN;
 }
 
 static enum mk_auth_answer plain(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
-	struct mk_str typed, struct mk_str prepared)
+	struct mk_str typed, struct mk_str)
 {
 	const struct conf *c = mk_inst_conf(i);
 	const char *why;
 	int r;
 
-	(void)prepared;
 	if (c->saslauthd == NULL)
 		return MK_AUTH_UNKNOWN;
 	r = saslauthd_check(c->saslauthd, c->timeout, mk_jid_local(user), mk_jid_domain(user), typed, &why);
@@ -312,7 +303,7 @@ static enum mk_auth_answer plain(struct mk_inst *i, struct mk_store *st, const s
 	return c->users == EVERYBODY ? MK_AUTH_YES : mk_account_exists(st, user);
 }
 
-static bool has_scram(struct mk_inst *i, enum mk_hash h) { (void)i, (void)h; return false; }
+static bool has_scram(struct mk_inst *, enum mk_hash) { return false; }
 
 static unsigned threads(struct mk_inst *i)
 {
@@ -356,11 +347,10 @@ static const struct mk_metric
 static const struct mk_metric *const metrics[] = { [M_LOGINS] = &logins, [M_REFUSED] = &refused,
 	[M_FAILURES] = &failures, NULL };
 
-static void check_services(struct mk_inst *i, struct mk_check *c, struct mk_store *st)
+static void check_services(struct mk_inst *i, struct mk_check *c, struct mk_store *)
 {
 	const struct conf *conf = mk_inst_conf(i);
 
-	(void)st;
 	if (conf->saslauthd != NULL)
 		mk_check_service(c, conf->saslauthd, "saslauthd", "its users can't log in",
 			saslauthd_try(conf->saslauthd, mk_check_timeout_ms(c)));

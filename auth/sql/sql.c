@@ -412,9 +412,8 @@ static bool has_scram(struct mk_inst *i, enum mk_hash h)
 	return mk_scram_hashes(&((const struct conf *)mk_inst_conf(i))->hashes) >> h & 1;
 }
 
-static unsigned iterations(struct mk_inst *i, enum mk_hash h)
+static unsigned iterations(struct mk_inst *i, enum mk_hash)
 {
-	(void)h;
 	return (unsigned)((const struct conf *)mk_inst_conf(i))->iterations;
 }
 
@@ -526,11 +525,10 @@ static int start(struct mk_inst *i)
 	return r;
 }
 
-static int reload(struct mk_inst *i, const void *conf, struct mk_diag *d)
+static int reload(struct mk_inst *i, const void *, struct mk_diag *)
 {
 	struct state *s = mk_inst_data(i);
 
-	(void)conf, (void)d;
 	atomic_fetch_add(&s->reloads, 1);
 	return 0;
 }

@@ -83,15 +83,13 @@ static struct mk_str make_crypt(struct mk_arena *a, const char *prefix, unsigned
 	return out;
 }
 #else
-static enum stored_answer check_crypt(struct mk_arena *a, struct mk_str stored, struct mk_str password)
+static enum stored_answer check_crypt(struct mk_arena *, struct mk_str, struct mk_str)
 {
-	(void)a, (void)stored, (void)password;
 	return STORED_UNKNOWN;
 }
-static struct mk_str make_crypt(struct mk_arena *a, const char *prefix, unsigned long count,
-	struct mk_str password)
+static struct mk_str make_crypt(struct mk_arena *, const char *, unsigned long,
+	struct mk_str)
 {
-	(void)a, (void)prefix, (void)count, (void)password;
 	return MK_STR_NONE;
 }
 #endif
@@ -117,14 +115,12 @@ static struct mk_str make_argon2(struct mk_arena *a, struct mk_str password)
 		? mk_strz(out) : MK_STR_NONE;
 }
 #else
-static enum stored_answer check_argon2(struct mk_arena *a, struct mk_str stored, struct mk_str password)
+static enum stored_answer check_argon2(struct mk_arena *, struct mk_str, struct mk_str)
 {
-	(void)a, (void)stored, (void)password;
 	return STORED_UNKNOWN;
 }
-static struct mk_str make_argon2(struct mk_arena *a, struct mk_str password)
+static struct mk_str make_argon2(struct mk_arena *, struct mk_str)
 {
-	(void)a, (void)password;
 	return MK_STR_NONE;
 }
 #endif

@@ -60,13 +60,12 @@ static void test_known_forms(void **state)
 #endif
 }
 
-static void test_what_has_no_known_form(void **state)
+static void test_what_has_no_known_form(void **)
 {
 	static const char *const forms[] = { "secret", "$99$x$y", "$argon2id$v=19$x", "{SHA}?", "{SHA}", "pbkdf2_sha256$x$y$z",
 		"pbkdf2_sha256$", "SCRAM-SHA-256$", "SCRAM-MD5$1:a$b:c", "==SCRAM==,", "bcrypt$$", "*", "!",
 		"$wp$", "scrypt$", "scrypt$1000$salt$8$1$AAAA" };
 
-	(void)state;
 	for (size_t i = 0; i < sizeof forms / sizeof *forms; i++)
 		assert_int_equal(check(forms[i], forms[i]), STORED_UNKNOWN);
 	assert_int_equal(stored_check(arena, MK_STR("$ecret"), MK_STR("$ecret"), true), STORED_YES);
@@ -75,9 +74,8 @@ static void test_what_has_no_known_form(void **state)
 	assert_int_equal(stored_check(arena, MK_STR("$5$saltsalt$x"), MK_STR("$5$saltsalt$x"), true) == STORED_YES, false);
 }
 
-static void test_new_ones(void **state)
+static void test_new_ones(void **)
 {
-	(void)state;
 	for (enum stored_format f = STORE_SCRAM; f < STORE_PLAIN; f++) {
 		if (!stored_can(f))
 			continue;
@@ -87,7 +85,7 @@ static void test_new_ones(void **state)
 	}
 }
 
-static void test_queries(void **state)
+static void test_queries(void **)
 {
 	static const struct { const char *from, *to; unsigned n, first; } cases[] = {
 		{ "SELECT p FROM u WHERE n = :user", "SELECT p FROM u WHERE n = $1", 1, P_USER },
@@ -100,7 +98,6 @@ static void test_queries(void **state)
 	};
 	struct query q;
 
-	(void)state;
 	for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
 		assert_null(query_read(arena, cases[i].from, '$', &q));
 		assert_string_equal(q.text, cases[i].to);

@@ -43,11 +43,10 @@ static void stop_waiting(struct mk_adapter_later *l)
 	r->found(r->arg, NULL);
 }
 
-static void settled(struct mk_inst *i, const struct mk_cluster_reply *replies, size_t n, void *request)
+static void settled(struct mk_inst *, const struct mk_cluster_reply *, size_t, void *request)
 {
 	struct request *r = request;
 
-	(void)i, (void)replies, (void)n;
 	if (mk_list_linked(&r->later.node))
 		stop_waiting(&r->later);
 	request_free(r);

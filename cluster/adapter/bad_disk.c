@@ -52,12 +52,11 @@ static void submit(_Atomic bool *is_busy, void (*run)(struct mk_job *j, void *st
 
 /* ---- each node's health ---------------------------------------------------------------- */
 
-static void test_disk(struct mk_job *j, void *store)
+static void test_disk(struct mk_job *j, void *)
 {
 	mk_usec until = mk_now_usec() + PROOF_MS * 1000;
 	struct mk_buf path = { 0 };
 
-	(void)store;
 	mk_buf_printf(&path, "%s/journal/sync-test", mk_server->config()->data_dir);
 	proved_until = mk_file_replace(mk_buf_z(&path), "\n", 1) == 0 ? until : 0;
 	unlink(mk_buf_z(&path));
@@ -76,12 +75,11 @@ static enum health own_health(void)
 }
 
 /* The test that it starts counts for the next round. */
-static void on_question(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void on_question(struct mk_inst *, const struct mk_cluster_msg *, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
 	const char health = (char)own_health();
 
-	(void)i, (void)m, (void)e;
 	submit(&is_testing, test_disk);
 	if (q != NULL)
 		mk_cluster_answer(&q, 0, (struct mk_str){ &health, 1 });
@@ -89,9 +87,8 @@ static void on_question(struct mk_inst *i, const struct mk_cluster_msg *m, struc
 
 /* ---- the node whose journal stalls ----------------------------------------------------- */
 
-static void hand_over(struct mk_job *j, void *store)
+static void hand_over(struct mk_job *j, void *)
 {
-	(void)store;
 	mk_log(NULL, MK_ERROR, "the journal can't be synced, so this node hands its users to other nodes",
 		"stalled_ms=%lld", (long long)mk_journal_stalled_ms());
 	/* An account can't move while it waits for the journal, nor can a peer's frames be acknowledged. */
@@ -101,9 +98,8 @@ static void hand_over(struct mk_job *j, void *store)
 	is_switching = false;
 }
 
-static void take_back(struct mk_job *j, void *store)
+static void take_back(struct mk_job *j, void *)
 {
-	(void)store;
 	mk_log(NULL, MK_NOTICE, "this node no longer hands its users to other nodes", "reason=%s",
 		own_health() != BAD ? "its disk works again" : "no other node is healthy");
 	mk_journal_skip_syncs(false);
@@ -112,11 +108,10 @@ static void take_back(struct mk_job *j, void *store)
 	is_switching = false;
 }
 
-static void on_answers(struct mk_inst *i, const struct mk_cluster_reply *r, size_t n, void *data)
+static void on_answers(struct mk_inst *, const struct mk_cluster_reply *r, size_t n, void *)
 {
 	uint8_t best = BAD;
 
-	(void)i, (void)data;
 	if (r == NULL || !here.is_running)
 		return;
 	for (size_t k = 1; k < n; k++)
@@ -144,18 +139,16 @@ static void run_round(struct mk_wtimer *t)
 
 void mk_bad_disk_init(void) { mk_cluster_handle(NULL, HEALTH, VERSION, on_question); }
 
-void mk_bad_disk_start(struct mk_worker *w, void *arg)
+void mk_bad_disk_start(struct mk_worker *w, void *)
 {
-	(void)arg;
 	if (w->index != 0)
 		return;
 	here.is_running = true;
 	mk_wtimer_start(&here.timer, ROUND_MS, run_round);
 }
 
-void mk_bad_disk_stop(struct mk_worker *w, void *arg)
+void mk_bad_disk_stop(struct mk_worker *w, void *)
 {
-	(void)arg;
 	if (w->index != 0)
 		return;
 	here.is_running = false;

@@ -45,9 +45,8 @@ void mk_adapter_claim_changed(const char *host, bool is_open)
 
 static void announce(void *arg, const char *host) { post_notice(*(int *)arg, host, true); }
 
-static void on_node(struct mk_inst *i, enum mk_cluster_event what, int node)
+static void on_node(struct mk_inst *, enum mk_cluster_event what, int node)
 {
-	(void)i;
 	if (mk_worker_here() != 0)
 		return;
 	if (what == MK_CLUSTER_LOST)
@@ -59,12 +58,11 @@ static void on_node(struct mk_inst *i, enum mk_cluster_event what, int node)
 		.name = "claim", .node = node, .bytes = MK_STR(ASK) });
 }
 
-static void on_claim(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
-	struct mk_cluster_question *q)
+static void on_claim(struct mk_inst *, const struct mk_cluster_msg *m, struct mk_entity *,
+	struct mk_cluster_question *)
 {
 	int node = m->node;
 
-	(void)i, (void)e, (void)q;
 	if (node >= 0 && mk_str_eqz(m->bytes, ASK))
 		mk_claims_each(announce, &node);
 	/* Messages of a peer may still arrive in the grace period after it was declared lost. */

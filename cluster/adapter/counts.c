@@ -70,9 +70,8 @@ static void send_batch(struct mk_wtimer *timer)
 	mk_buf_free(&taken);
 }
 
-static void on_wake(struct mk_msg *m)
+static void on_wake(struct mk_msg *)
 {
-	(void)m;
 	/* Only this worker clears it. */
 	if (is_running)
 		send_batch(&sender.timer);
@@ -121,12 +120,11 @@ static const char *text_of(struct mk_str s)
 	return s.n != 0 ? mk_arena_strndup(mk_turn_arena(), s.p, s.n) : "";
 }
 
-static void on_counts(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void on_counts(struct mk_inst *, const struct mk_cluster_msg *m, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
 	struct mk_fields f = mk_fields_of(m->bytes);
 
-	(void)i, (void)e;
 	if (q != NULL)
 		mk_cluster_answer(&q, 0, MK_STR_NONE);
 	while (f.p != f.end) {
@@ -155,9 +153,8 @@ void mk_counts_start(void)
 	pthread_mutex_unlock(&lock);
 }
 
-void mk_counts_stop(struct mk_worker *w, void *arg)
+void mk_counts_stop(struct mk_worker *w, void *)
 {
-	(void)arg;
 	if (w->index != 0)
 		return;
 	mk_wtimer_stop(&sender.timer);

@@ -142,12 +142,11 @@ static void search_on(struct mk_task *t)
 	}
 }
 
-static void step(struct mk_wtimer *t)
+static void step(struct mk_wtimer *)
 {
 	const bool closes = is_alone() && mk_waiting_has(MK_WAITING_DRAINED);
 	const uint32_t cursor = here()->search.first_found;
 
-	(void)t;
 	mk_list_remove(&here()->task.node);
 	if (!mk_adapter_is_drained()) {
 		*here() = (struct here){ 0 };
@@ -176,18 +175,16 @@ const char *mk_adapter_client_address(int peer)
 	return *address != '\0' ? address : NULL;
 }
 
-static void on_address(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void on_address(struct mk_inst *, const struct mk_cluster_msg *, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
-	(void)i, (void)m, (void)e;
 	if (q != NULL)
 		mk_cluster_answer(&q, *own_address == '\0' || mk_adapter_is_drained() ? -MK_ENOENT : 0,
 			mk_strz(own_address));
 }
 
-static void on_addresses(struct mk_inst *i, const struct mk_cluster_reply *r, size_t n, void *data)
+static void on_addresses(struct mk_inst *, const struct mk_cluster_reply *r, size_t n, void *)
 {
-	(void)i, (void)data;
 	if (r == NULL)
 		return;
 	memset(addresses, 0, sizeof addresses);
@@ -203,9 +200,8 @@ static void on_addresses(struct mk_inst *i, const struct mk_cluster_reply *r, si
 	}
 }
 
-static void ask_for_addresses(struct mk_worker *w, void *arg)
+static void ask_for_addresses(struct mk_worker *w, void *)
 {
-	(void)arg;
 	if (w->index == 0)
 		mk_cluster_ask(NULL, &(struct mk_cluster_msg){ .size = sizeof(struct mk_cluster_msg),
 			.version = VERSION, .name = ADDRESS, .node = MK_CLUSTER_ALL },
@@ -236,9 +232,8 @@ static void turn_away(void *cause)
 	mk_node_retire();
 }
 
-static void begin_all(void *arg)
+static void begin_all(void *)
 {
-	(void)arg;
 	if (mk_adapter_is_drained())   /* by another command, meanwhile */
 		return;
 	for (unsigned k = 0; k < mk_worker_count; k++)
@@ -256,9 +251,8 @@ bool mk_adapter_drain(enum mk_waiting cause)
 	return mk_server->call(begin_all, NULL);
 }
 
-static void end_disk_drain(void *arg)
+static void end_disk_drain(void *)
 {
-	(void)arg;
 	mk_waiting_set(MK_WAITING_DISK, NULL);
 	if (mk_waiting_has(MK_WAITING_DRAINED))
 		return;
@@ -271,9 +265,8 @@ void mk_adapter_end_disk_drain(void) { mk_server->call(end_disk_drain, NULL); }
 
 /* ---- the command --------------------------------------------------------------------- */
 
-static bool note_peer(void *arg, int node)
+static bool note_peer(void *arg, int)
 {
-	(void)node;
 	*(bool *)arg = true;
 	return false;
 }

@@ -33,9 +33,8 @@ struct mk_away *mk_adapter_route_to_node(int peer) { return peer == MK_NODE_HERE
 
 static void route_again(struct mk_msg *m) { mk_route_again(MK_CONTAINER(m, struct mk_parcel, msg)); }
 
-static void take_to_worker(struct mk_away *a, struct mk_parcel *p)
+static void take_to_worker(struct mk_away *, struct mk_parcel *p)
 {
-	(void)a;
 	p->msg.fn = route_again;
 	mk_worker_post(p->dest.worker, &p->msg);
 }

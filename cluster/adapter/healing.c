@@ -68,11 +68,10 @@ static bool is_quiet(void) { return now_ms() - here.changed_ms >= QUIET_MS; }
 
 struct check { struct mk_job job; struct mk_cluster_question *question; };
 
-static void check_directory(struct mk_job *job, void *thread_data)
+static void check_directory(struct mk_job *job, void *)
 {
 	struct check *c = MK_CONTAINER(job, struct check, job);
 
-	(void)thread_data;
 	mk_cluster_answer(&c->question, mk_node_check_directory(), MK_STR_NONE);
 }
 
@@ -95,12 +94,11 @@ static void answer_settled(struct mk_msg *m)
 	mk_free(q);
 }
 
-static void on_settled(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void on_settled(struct mk_inst *, const struct mk_cluster_msg *, struct mk_entity *,
 	struct mk_cluster_question *question)
 {
 	struct question *q;
 
-	(void)i, (void)m, (void)e;
 	if (question == NULL)
 		return;
 	q = mk_alloc(sizeof *q);
@@ -121,11 +119,10 @@ static void reconcile_now(void)
 	here.deadline_ms = 0;
 }
 
-static void have_answers(struct mk_inst *i, const struct mk_cluster_reply *replies, size_t n, void *data)
+static void have_answers(struct mk_inst *, const struct mk_cluster_reply *replies, size_t n, void *)
 {
 	bool are_settled = replies != NULL && is_quiet();
 
-	(void)i, (void)data;
 	here.is_asking = false;
 	for (size_t k = 0; are_settled && k < n; k++)
 		are_settled = replies[k].err == 0;
@@ -177,12 +174,11 @@ static void note_missed(uint32_t causes, int64_t since_ms)
 
 static void send_report(struct peer *p);
 
-static void report_answered(struct mk_inst *i, const struct mk_cluster_reply *replies, size_t n, void *data)
+static void report_answered(struct mk_inst *, const struct mk_cluster_reply *replies, size_t, void *data)
 {
 	struct peer *p = data;
 	bool is_latest = p->sent == p->reports;
 
-	(void)i, (void)n;
 	p->sent = 0;
 	if (replies == NULL)
 		return;
@@ -225,14 +221,13 @@ static void take_report(struct mk_msg *m)
 	mk_free(r);
 }
 
-static void on_report(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void on_report(struct mk_inst *, const struct mk_cluster_msg *m, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
 	struct mk_fields b = mk_fields_of(m->bytes);
 	struct mk_missed missed = { .causes = (uint32_t)mk_field_int(&b, UINT32_MAX) };
 	bool is_valid;
 
-	(void)i, (void)e;
 	missed.since_ms = now_ms() - (int64_t)mk_field_int(&b, INT64_MAX / 2);
 	is_valid = mk_fields_end(&b) == 0 && m->node >= 0;
 	if (is_valid) {
@@ -263,11 +258,10 @@ static void peer_is_up(struct peer *p)
 	p->to_report.causes = 0;
 }
 
-static void on_node(struct mk_inst *i, enum mk_cluster_event what, int node)
+static void on_node(struct mk_inst *, enum mk_cluster_event what, int node)
 {
 	struct peer *p = node >= 0 ? &here.peer[node] : NULL;
 
-	(void)i;
 	if (mk_worker_here() != 0)
 		return;
 	note_change();

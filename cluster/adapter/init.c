@@ -36,10 +36,8 @@
 
 static bool is_tls_compact;
 
-static void on_up(int peer, const char *name, uint64_t epoch)
+static void on_up(int peer, const char *, uint64_t)
 {
-	(void)name;
-	(void)epoch;
 	mk_adapter_set_up(peer, true);
 	mk_replicas_peer_up(peer);
 	mk_message_failover_peer_up(peer);
@@ -112,9 +110,8 @@ static int mk_adapter_open(const struct mk_config *c, struct mk_diag *d)
 	return 0;
 }
 
-static bool inherit(struct mk_entity *e, void *arg)
+static bool inherit(struct mk_entity *e, void *)
 {
-	(void)arg;
 	mk_node_inherit_account(mk_node_fingerprint(e->jid));
 	return true;
 }

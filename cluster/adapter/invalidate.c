@@ -73,11 +73,10 @@ struct received {
 /* The journal and the replicas on this node may have stanzas of an account that another node has removed. */
 struct removal { struct mk_job job; struct mk_jid *user; int64_t received_ms; };
 
-static void mark_stanzas(struct mk_job *job, void *thread_data)
+static void mark_stanzas(struct mk_job *job, void *)
 {
 	const struct removal *r = MK_CONTAINER(job, struct removal, job);
 
-	(void)thread_data;
 	mk_journal_forget_account(r->user, r->received_ms);
 	mk_message_failover_forget_account(r->user, r->received_ms);
 }

@@ -72,19 +72,17 @@ static void names_free(struct names *all)
 	all->v = NULL;
 }
 
-static bool add_peer(void *arg, int peer)
+static bool add_peer(void *, int peer)
 {
 	char name[MK_CLUSTER_NAME];
 
-	(void)arg;
 	mk_cluster_name(peer, name);
 	names_add(&here.others, mk_strz(name));
 	return true;
 }
 
-static void on_node(struct mk_inst *i, enum mk_cluster_event what, int peer)
+static void on_node(struct mk_inst *, enum mk_cluster_event what, int peer)
 {
-	(void)i;
 	if (what == MK_CLUSTER_UP && mk_worker_here() == 0 && here.is_running)
 		add_peer(NULL, peer);
 }
@@ -203,9 +201,8 @@ static void check(struct mk_wtimer *timer)
 		check);
 }
 
-void mk_isolation_start(struct mk_worker *w, void *arg)
+void mk_isolation_start(struct mk_worker *w, void *)
 {
-	(void)arg;
 	if (w->index != 0)
 		return;
 	mk_cluster_watch(NULL, on_node);
@@ -216,9 +213,8 @@ void mk_isolation_start(struct mk_worker *w, void *arg)
 	check(&here.timer);
 }
 
-void mk_isolation_stop(struct mk_worker *w, void *arg)
+void mk_isolation_stop(struct mk_worker *w, void *)
 {
-	(void)arg;
 	if (w->index != 0)
 		return;
 	here.is_running = false;

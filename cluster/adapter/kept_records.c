@@ -171,9 +171,8 @@ static bool write_records(struct mk_str rest)
 	return true;
 }
 
-static void write_pending(struct mk_job *j, void *thread_data)
+static void write_pending(struct mk_job *j, void *)
 {
-	(void)thread_data;
 	pthread_mutex_lock(&here.lock);
 	struct mk_buf records = here.pending;
 	bool syncs = here.wants_sync;
@@ -199,17 +198,15 @@ static void submit(void (*run)(struct mk_job *j, void *thread_data))
 	mk_spool_submit(j);
 }
 
-static void remove_all(struct mk_job *j, void *thread_data)
+static void remove_all(struct mk_job *j, void *)
 {
-	(void)thread_data;
 	if (!mk_proof_doubts_host())
 		remove_before(here.next);
 	mk_free(j);
 }
 
-static void seal_for_replay(struct mk_job *j, void *thread_data)
+static void seal_for_replay(struct mk_job *j, void *)
 {
-	(void)thread_data;
 	sync_file();
 	close_file();
 	here.replay_end = here.next;
@@ -295,9 +292,8 @@ static void add_found(const char *rest)
 	here.next = number + 1;
 }
 
-static bool note_counter(void *arg, const struct record *r)
+static bool note_counter(void *, const struct record *r)
 {
-	(void)arg;
 	here.counter = r->counter;
 	return true;
 }
@@ -357,11 +353,10 @@ struct replayed {
 	uint64_t end; /* of the files that can go */
 };
 
-static void remove_replayed(struct mk_job *j, void *thread_data)
+static void remove_replayed(struct mk_job *j, void *)
 {
 	struct replayed *r = MK_CONTAINER(j, struct replayed, job);
 
-	(void)thread_data;
 	remove_before(r->end);
 	here.is_replaying = false;
 	mk_free(r);

@@ -32,9 +32,8 @@ struct writes {
 };
 static _Thread_local struct mk_map pending;
 
-static bool is_of(const struct mk_map_node *n, const void *account, size_t size)
+static bool is_of(const struct mk_map_node *n, const void *account, size_t)
 {
-	(void)size;
 	return mk_jid_bare_eq(MK_CONTAINER(n, const struct writes, node)->account, account);
 }
 

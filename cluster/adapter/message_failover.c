@@ -100,7 +100,7 @@ static bool has_address(const struct mk_elem *e, const char *attribute, const st
 }
 
 /* Runs in a job, which has no stream parser. */
-static void mark_replica(void *removed, const struct mk_jid *about, struct mk_buf *bytes)
+static void mark_replica(void *removed, const struct mk_jid *, struct mk_buf *bytes)
 {
 	const struct removed *r = removed;
 	struct mk_str bare = mk_jid_bare(r->user);
@@ -109,7 +109,6 @@ static void mark_replica(void *removed, const struct mk_jid *about, struct mk_bu
 	struct mk_stanza *s;
 	struct mk_elem *root;
 
-	(void)about;
 	/* A bare address has no character that XML escapes, so most replicas need no parsing. */
 	if (!decode((struct mk_str){ bytes->p, bytes->n }, &d) || d.time_ms > r->until_ms ||
 	    memmem(d.xml.p, d.xml.n, bare.p, bare.n) == NULL)
@@ -157,11 +156,10 @@ static bool add_taken(struct mk_buf *list, struct mk_str replica)
 	return true;
 }
 
-static void take_over(struct mk_inst *i, const struct mk_replica_item *item)
+static void take_over(struct mk_inst *, const struct mk_replica_item *item)
 {
 	bool is_valid;
 
-	(void)i;
 	pthread_mutex_lock(&lock);
 	is_valid = add_taken(&taken_from[item->node], item->bytes);
 	pthread_mutex_unlock(&lock);

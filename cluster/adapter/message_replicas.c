@@ -213,12 +213,11 @@ static void end_batch(void)
 
 /* ---- the owner's side ------------------------------------------------------------------ */
 
-static void write_message(struct mk_inst *i, struct mk_replica *r, void *message, bool is_full)
+static void write_message(struct mk_inst *, struct mk_replica *r, void *message, bool is_full)
 {
 	struct message *m = message;
 	uint8_t stage = atomic_load(&m->stage);
 
-	(void)i;
 	if (atomic_load(&m->blocked) != 0)
 		stage = m->sent_stage;
 	m->bytes[m->n] = (char)stage;
@@ -263,11 +262,10 @@ static void send_end(struct message *m)
 }
 
 /* Not before the end of the loop iteration, so that records which are retired by then cost no frame. */
-static void send_changes(struct mk_task *t)
+static void send_changes(struct mk_task *)
 {
 	struct mk_list *n;
 
-	(void)t;
 	mk_list_remove(&here.send.node);
 	mk_list_remove(&here.send_batched.node);
 	mk_list_remove(&here.send_at_commit.node);

@@ -148,11 +148,10 @@ static void end_sessions(struct mk_entity *e, enum mk_close_reason why)
 	}
 }
 
-static void on_completed(struct mk_inst *i, const struct mk_cluster_reply *r, size_t n, void *departure)
+static void on_completed(struct mk_inst *, const struct mk_cluster_reply *r, size_t, void *departure)
 {
 	struct departure *l = departure;
 
-	(void)i, (void)n;
 	if (was_cancelled(l, r))
 		return;
 	if (l->is_room || r->err == 0)
@@ -186,10 +185,9 @@ static void forward_rest(struct mk_wtimer *t)
 		departure_end(l);
 }
 
-static void on_mark(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
-	struct mk_cluster_question *q)
+static void on_mark(struct mk_inst *, const struct mk_cluster_msg *m, struct mk_entity *e,
+	struct mk_cluster_question *)
 {
-	(void)i, (void)q;
 	for (struct mk_list *n = here.departures.next; n != NULL && n != &here.departures; n = n->next) {
 		struct departure *l = MK_CONTAINER(n, struct departure, node);
 		if (l->entity == e && mk_jid_eq(l->who, m->about))
@@ -197,11 +195,10 @@ static void on_mark(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk
 	}
 }
 
-static void on_announced(struct mk_inst *i, const struct mk_cluster_reply *r, size_t n, void *departure)
+static void on_announced(struct mk_inst *, const struct mk_cluster_reply *r, size_t n, void *departure)
 {
 	struct departure *l = departure;
 
-	(void)i;
 	if (was_cancelled(l, r))
 		return;
 	for (size_t k = 0; k < n; k++) {
@@ -232,11 +229,10 @@ static void release(struct mk_wtimer *t)
 
 /* ---- 2. the offer -------------------------------------------------------------- */
 
-static void on_offer_answered(struct mk_inst *i, const struct mk_cluster_reply *r, size_t n, void *departure)
+static void on_offer_answered(struct mk_inst *, const struct mk_cluster_reply *r, size_t, void *departure)
 {
 	struct departure *l = departure;
 
-	(void)i, (void)n;
 	if (was_cancelled(l, r))
 		return;
 	if (r->err == 0 || l->is_room) {
@@ -442,13 +438,12 @@ static void poll_directory(struct mk_wtimer *t)
 	observer_end(w, 0);
 }
 
-static void on_released(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void on_released(struct mk_inst *, const struct mk_cluster_msg *m, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
 	struct mk_jid *who = NULL;
 	struct observer *w;
 
-	(void)i, (void)e;
 	if (q == NULL || mk_jid_parse(m->bytes, &who) < 0) {
 		if (q != NULL)
 			mk_cluster_answer(&q, -MK_EINVAL, MK_STR_NONE);
@@ -584,13 +579,12 @@ static void poll_released(struct mk_wtimer *t)
 	mk_adapter_acquire(c->who, on_acquired, c);
 }
 
-static void on_offer(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void on_offer(struct mk_inst *, const struct mk_cluster_msg *m, struct mk_entity *e,
 	struct mk_cluster_question *q)
 {
 	struct arrival *c;
 	int r = 0;
 
-	(void)i;
 	if (m->about == NULL || q == NULL)
 		return;
 	if (m->bytes.n != 0 && mk_packed_home(m->bytes) != mk_self)
@@ -643,13 +637,12 @@ static void complete_here(struct mk_msg *x)
 	mk_free(a);
 }
 
-static void on_complete(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void on_complete(struct mk_inst *, const struct mk_cluster_msg *m, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
 	struct mk_jid *who = NULL;
 	struct completion *a;
 
-	(void)i, (void)e;
 	if (q == NULL || mk_jid_parse(m->bytes, &who) < 0) {
 		if (q != NULL)
 			mk_cluster_answer(&q, -MK_EINVAL, MK_STR_NONE);

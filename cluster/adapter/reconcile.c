@@ -258,9 +258,8 @@ static void start_visits(void)
 		visit_post(pass.todo.v[--pass.todo.n]);
 }
 
-static bool note_entity(struct mk_entity *e, void *arg)
+static bool note_entity(struct mk_entity *e, void *)
 {
-	(void)arg;
 	todos_add(&pass.todo, mk_jid_ref(e->jid), INT64_MIN);
 	return true;
 }
@@ -367,13 +366,12 @@ void mk_reconcile_worker_stop(void)
 		mk_adapter_later_drop_all();
 }
 
-static void on_moved(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void on_moved(struct mk_inst *, const struct mk_cluster_msg *m, struct mk_entity *e,
 	struct mk_cluster_question *q)
 {
 	struct mk_fields b = mk_fields_of(m->bytes);
 	struct mk_missed missed = { .causes = (uint32_t)mk_field_int(&b, UINT32_MAX) };
 
-	(void)i;
 	missed.since_ms = mk_wall_ms() - (int64_t)mk_field_int(&b, INT64_MAX);
 	if (q != NULL)
 		mk_cluster_answer(&q, 0, MK_STR_NONE);

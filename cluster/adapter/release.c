@@ -25,9 +25,8 @@ struct release {
 };
 static _Thread_local struct mk_map releases;
 
-static bool is_of(const struct mk_map_node *n, const void *who, size_t size)
+static bool is_of(const struct mk_map_node *n, const void *who, size_t)
 {
-	(void)size;
 	return mk_jid_bare_eq(MK_CONTAINER(n, const struct release, node)->who, who);
 }
 

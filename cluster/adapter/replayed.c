@@ -95,10 +95,9 @@ static void add_own(struct mk_str keys)
 	pthread_mutex_unlock(&lock);
 }
 
-static void on_notice(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void on_notice(struct mk_inst *, const struct mk_cluster_msg *m, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
-	(void)i, (void)e;
 	add_own(m->bytes);
 	if (q != NULL)
 		mk_cluster_answer(&q, 0, MK_STR_NONE);

@@ -99,9 +99,8 @@ static struct file *file_new(const struct change *c)
 	return f;
 }
 
-static void add_replica(void *records, const struct mk_jid *about, struct mk_buf *bytes)
+static void add_replica(void *records, const struct mk_jid *, struct mk_buf *bytes)
 {
-	(void)about;
 	if (bytes->n != 0)
 		mk_spool_add_record(records, (struct mk_str){ bytes->p, bytes->n });
 }
@@ -120,13 +119,12 @@ static void write_file(const struct change *c, struct file **at, const struct mk
 		file_free(f);
 }
 
-static void save(struct mk_job *j, void *thread_data)
+static void save(struct mk_job *j, void *)
 {
 	struct change *c = MK_CONTAINER(j, struct change, job);
 	struct file **at = find_written(c->owner);
 	struct mk_buf records = { 0 };
 
-	(void)thread_data;
 	mk_message_failover_each(c->peer, add_replica, &records);
 	/* Once the owner is down, the failover takes replicas away, so an earlier file may have more. */
 	if (records.n != 0 && (*at == NULL || peers[c->peer].process == c->owner))
@@ -135,12 +133,11 @@ static void save(struct mk_job *j, void *thread_data)
 	mk_free(c);
 }
 
-static void remove_written(struct mk_job *j, void *thread_data)
+static void remove_written(struct mk_job *j, void *)
 {
 	struct change *c = MK_CONTAINER(j, struct change, job);
 	struct file **at = find_written(c->owner), *f = *at;
 
-	(void)thread_data;
 	if (f != NULL) {
 		*at = f->next;
 		mk_spool_remove(f->path);
@@ -194,9 +191,8 @@ void mk_saved_replicas_save_all(void)
 		save_if_up(peer);
 }
 
-static void note_replica(void *has_any, const struct mk_jid *about, struct mk_buf *bytes)
+static void note_replica(void *has_any, const struct mk_jid *, struct mk_buf *)
 {
-	(void)about, (void)bytes;
 	*(bool *)has_any = true;
 }
 

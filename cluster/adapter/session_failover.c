@@ -55,9 +55,8 @@ static _Thread_local struct {
 	bool is_gathering, is_asking;
 } here;
 
-static bool has_same_hash(const struct mk_map_node *n, const void *key, size_t size)
+static bool has_same_hash(const struct mk_map_node *, const void *, size_t)
 {
-	(void)n, (void)key, (void)size;
 	return true;
 }
 
@@ -113,18 +112,16 @@ static void end_gathering(struct mk_adapter_later *l)
 	}
 }
 
-static void on_gathered(struct mk_wtimer *t)
+static void on_gathered(struct mk_wtimer *)
 {
-	(void)t;
 	end_gathering(&here.later);
 }
 
-static void on_question(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void on_question(struct mk_inst *, const struct mk_cluster_msg *m, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
 	int peer = mk_node_named(m->bytes);
 
-	(void)i, (void)e;
 	if (q != NULL)
 		mk_cluster_answer(&q, peer < 0 || mk_message_failover_is_done(peer) ? 0 : -MK_EAGAIN,
 			MK_STR_NONE);
@@ -132,11 +129,10 @@ static void on_question(struct mk_inst *i, const struct mk_cluster_msg *m, struc
 
 static void ask(struct mk_wtimer *t);
 
-static void on_answers(struct mk_inst *i, const struct mk_cluster_reply *replies, size_t n, void *data)
+static void on_answers(struct mk_inst *, const struct mk_cluster_reply *replies, size_t n, void *)
 {
 	bool is_done = true;
 
-	(void)i, (void)data;
 	here.is_asking = false;
 	if (!here.is_gathering)
 		return;
@@ -148,11 +144,10 @@ static void on_answers(struct mk_inst *i, const struct mk_cluster_reply *replies
 		mk_wtimer_start(&here.timer, ASK_EVERY_MS, ask);
 }
 
-static void ask(struct mk_wtimer *t)
+static void ask(struct mk_wtimer *)
 {
 	char name[MK_CLUSTER_NAME];
 
-	(void)t;
 	if (here.is_asking)
 		return;
 	here.is_asking = true;
@@ -201,13 +196,12 @@ static void gather_for_logins(struct mk_msg *m)
 
 struct loss { int peer; size_t accounts; };
 
-static void adopt(void *loss, const struct mk_jid *about, struct mk_buf *bytes)
+static void adopt(void *loss, const struct mk_jid *about, struct mk_buf *)
 {
 	struct loss *l = loss;
 	struct account *a;
 	bool is_open;
 
-	(void)bytes;
 	if (about == NULL || mk_node_look_for(mk_node_fingerprint(about), &is_open) != l->peer || !is_open ||
 	    mk_node_successor_of(about) != MK_NODE_HERE)
 		return;
@@ -238,7 +232,7 @@ void mk_session_failover_begin(int peer)
 
 /* A replica that is still there was not adopted: its account has another home, or its node left on purpose
  * and has ended its sessions. */
-static void take_over(struct mk_inst *i, const struct mk_replica_item *item) { (void)i, (void)item; }
+static void take_over(struct mk_inst *, const struct mk_replica_item *) { }
 
 struct mk_replica_set *mk_session_failover_init(struct mk_replica_ops *ops)
 {

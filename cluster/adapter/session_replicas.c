@@ -47,9 +47,8 @@ static _Thread_local struct { struct mk_map all; bool has_ended; } here;
 
 bool mk_adapter_replicates_sessions(void) { return is_enabled; }
 
-static bool is_of(const struct mk_map_node *n, const void *jid, size_t size)
+static bool is_of(const struct mk_map_node *n, const void *jid, size_t)
 {
-	(void)size;
 	return mk_jid_bare_eq(MK_CONTAINER(n, struct account, node)->jid, jid);
 }
 
@@ -220,9 +219,8 @@ static void make_snapshot(struct mk_task *t)
 		on_snapshot_confirmed(&a->snapshot.task);
 }
 
-static void write_account(struct mk_inst *i, struct mk_replica *r, void *account, bool is_full)
+static void write_account(struct mk_inst *, struct mk_replica *, void *account, bool is_full)
 {
-	(void)i, (void)r;
 	if (is_full)
 		snapshot_soon(account);
 }
@@ -298,9 +296,8 @@ void mk_session_replicas_init(bool is_on)
 	set = mk_session_failover_init(is_on ? &ops : NULL);
 }
 
-static bool end_account(struct mk_map_node *n, void *arg)
+static bool end_account(struct mk_map_node *n, void *)
 {
-	(void)arg;
 	account_free(MK_CONTAINER(n, struct account, node));
 	return true;
 }

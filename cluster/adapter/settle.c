@@ -142,10 +142,9 @@ void mk_adapter_settle(uint64_t account, uint64_t ticket)
 
 /* ---- for the successor of this node as the default owner -------------------------------------- */
 
-static void on_question(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void on_question(struct mk_inst *, const struct mk_cluster_msg *m, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
-	(void)i, (void)e;
 	if (q != NULL && (m->about == NULL || !settle(mk_node_fingerprint(m->about), 0, q)))
 		mk_cluster_answer(&q, 0, MK_STR_NONE);
 }

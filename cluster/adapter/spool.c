@@ -97,11 +97,10 @@ struct removal {
 	char *path;
 };
 
-static void run_removal(struct mk_job *j, void *thread_data)
+static void run_removal(struct mk_job *j, void *)
 {
 	struct removal *r = MK_CONTAINER(j, struct removal, job);
 
-	(void)thread_data;
 	if (unlink(r->path) < 0 && errno != ENOENT)
 		mk_log(NULL, MK_WARN, "copies of messages can't be deleted, so these may come again",
 			"file=%s reason=%s", r->path, strerror(errno));

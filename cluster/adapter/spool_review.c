@@ -25,9 +25,8 @@ static struct {
 	_Atomic bool has_stopped;
 } here;
 
-static void review(struct mk_job *j, void *st)
+static void review(struct mk_job *, void *st)
 {
-	(void)j;
 	if (!here.has_stopped)
 		mk_saved_replicas_review(st);
 	if (!here.has_stopped && mk_kept_records_need_review())
@@ -35,9 +34,8 @@ static void review(struct mk_job *j, void *st)
 	mk_store_job_end(st);
 }
 
-static void end_review(struct mk_job *j)
+static void end_review(struct mk_job *)
 {
-	(void)j;
 	here.is_busy = false;
 }
 
@@ -57,9 +55,8 @@ static void on_timer(struct mk_wtimer *t)
 	mk_pool_submit(mk_store_pool(tables), &here.job);
 }
 
-static void start_timer(struct mk_worker *w, void *arg)
+static void start_timer(struct mk_worker *w, void *)
 {
-	(void)arg;
 	if (w->index == 0)
 		mk_wtimer_start(&here.timer, PERIOD_MS, on_timer);
 }

@@ -17,10 +17,8 @@ void __wrap_mk_channel_journal(struct mk_stanza *s);
 void __wrap_mk_channel_await(struct mk_stanza *s);
 void __wrap_mk_route_arrived(struct mk_stanza **s, const struct mk_jid *to, enum mk_errand e, unsigned hops);
 
-static void quiet(const char *line, size_t n)
+static void quiet(const char *, size_t)
 {
-	(void)line;
-	(void)n;
 }
 
 struct mk_parser *__wrap_mk_input_parser(void)

@@ -20,9 +20,8 @@ struct withheld {
 };
 static _Thread_local struct mk_map all;
 
-static bool is_of(const struct mk_map_node *n, const void *stream, size_t size)
+static bool is_of(const struct mk_map_node *n, const void *stream, size_t)
 {
-	(void)size;
 	return MK_CONTAINER(n, struct withheld, node)->stream == stream;
 }
 
@@ -107,9 +106,8 @@ void mk_withheld_flush(struct mk_stream *st)
 	mk_withheld_release(st);
 }
 
-static void flush_all(struct mk_worker *w, void *had_any)
+static void flush_all(struct mk_worker *, void *had_any)
 {
-	(void)w;
 	*(bool *)had_any |= all.count != 0;
 	/* A stream that is flushed may withhold more, and then stays in the map. */
 	for (uint32_t n = all.count; n > 0 && all.count != 0; n--)

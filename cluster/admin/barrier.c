@@ -46,12 +46,11 @@ static void pass_on(struct mk_msg *m)
 		answer(&b->timer);
 }
 
-static void on_request(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void on_request(struct mk_inst *, const struct mk_cluster_msg *, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
 	struct barrier *b;
 
-	(void)i, (void)m, (void)e;
 	if (q == NULL)
 		return;
 	b = mk_alloc(sizeof *b);

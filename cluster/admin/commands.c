@@ -196,13 +196,12 @@ static void run(struct mk_job *j, void *thread_data)
 	mk_free(r);
 }
 
-static void on_command(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void on_command(struct mk_inst *, const struct mk_cluster_msg *m, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
 	json_t *what = json_loadb(m->bytes.p, m->bytes.n, JSON_REJECT_DUPLICATES, NULL);
 	struct request *r;
 
-	(void)i, (void)e;
 	if (q == NULL || pool == NULL || !json_is_string(json_object_get(what, "command")) ||
 	    !json_is_object(json_object_get(what, "args"))) {
 		json_decref(what);
@@ -224,9 +223,8 @@ static _Atomic mk_usec last_missed;
 
 mk_usec mk_admin_last_missed(void) { return atomic_load(&last_missed); }
 
-static void refresh_again(struct mk_wtimer *t)
+static void refresh_again(struct mk_wtimer *)
 {
-	(void)t;
 	mk_admin_refresh_soon();
 }
 
@@ -269,12 +267,11 @@ void mk_admin_refresh_soon(void)
 }
 
 /* A peer reports that this node may have missed its invalidations. */
-static void on_changes(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
-	struct mk_cluster_question *q)
+static void on_changes(struct mk_inst *, const struct mk_cluster_msg *m, struct mk_entity *,
+	struct mk_cluster_question *)
 {
 	int64_t id;
 
-	(void)i, (void)e, (void)q;
 	/* Ids that the peer stored are compared with this node's clock, so catch up with them. */
 	if (mk_parse_int(m->bytes, 1, INT64_MAX, &id) == 0)
 		mk_uid_seen(id);
@@ -286,11 +283,10 @@ static void on_changes(struct mk_inst *i, const struct mk_cluster_msg *m, struct
 
 /* The peer gets every invalidation from now on. It must read from storage what changed before, or while it
  * was unreachable. */
-static void on_node(struct mk_inst *i, enum mk_cluster_event what, int node)
+static void on_node(struct mk_inst *, enum mk_cluster_event what, int node)
 {
 	char id[24];
 
-	(void)i;
 	/* It may have written a row, and not told of that any more. Lazy caches would be unusable until
 	 * they are read, although the database may be gone too. They wait for the peer's return. */
 	if (mk_worker_here() == 0 && what == MK_CLUSTER_LOST)

@@ -9,10 +9,9 @@
 
 #define QUESTION "credentials"
 
-static void on_question(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void on_question(struct mk_inst *, const struct mk_cluster_msg *, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
-	(void)i, (void)m, (void)e;
 	if (q != NULL)
 		mk_cluster_answer(&q, 0, MK_STR_NONE);
 }

@@ -53,12 +53,11 @@ static void poll_rows(struct mk_wtimer *t)
 		mk_wtimer_start(t, POLL_MS, poll_rows);
 }
 
-static void on_flush(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void on_flush(struct mk_inst *, const struct mk_cluster_msg *m, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
 	struct flush *f;
 
-	(void)i, (void)e;
 	if (q == NULL)
 		return;
 	if (waiting.next == NULL)

@@ -85,10 +85,9 @@ static bool is_well_formed(const struct mk_cluster_msg *m)
 	return m->about != NULL && m->bytes.n == TOKEN_TEXT - 1;
 }
 
-static void on_lock(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void on_lock(struct mk_inst *, const struct mk_cluster_msg *m, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
-	(void)i, (void)e;
 	if (q == NULL)
 		return;
 	if (!is_well_formed(m)) {
@@ -108,12 +107,11 @@ static void on_lock(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk
 	grant_next(r->address);
 }
 
-static void on_unlock(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void on_unlock(struct mk_inst *, const struct mk_cluster_msg *m, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
 	struct request *r = is_well_formed(m) ? find(m->about, m->bytes.p) : NULL;
 
-	(void)i, (void)e;
 	if (r != NULL)
 		request_end(r);
 	if (q != NULL)

@@ -90,17 +90,15 @@ static void set(int node, char *text)
 	pthread_mutex_unlock(&all.lock);
 }
 
-static void on_plugins(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
-	struct mk_cluster_question *q)
+static void on_plugins(struct mk_inst *, const struct mk_cluster_msg *m, struct mk_entity *,
+	struct mk_cluster_question *)
 {
-	(void)i, (void)e, (void)q;
 	if (m->node >= 0 && mk_cluster->is_up(m->node))
 		set(m->node, mk_strndup(m->bytes.p, m->bytes.n));
 }
 
-static void on_node(struct mk_inst *i, enum mk_cluster_event what, int node)
+static void on_node(struct mk_inst *, enum mk_cluster_event what, int node)
 {
-	(void)i;
 	if (mk_worker_here() != 0)
 		return;
 	if (what == MK_CLUSTER_LOST)

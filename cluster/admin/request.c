@@ -41,13 +41,12 @@ static void request_free(struct request *q)
 	mk_free(q);
 }
 
-static void answered(struct mk_inst *i, const struct mk_cluster_reply *replies, size_t n, void *data)
+static void answered(struct mk_inst *, const struct mk_cluster_reply *replies, size_t n, void *data)
 {
 	struct mk_node_replies all = { mk_alloc((n + 1) * sizeof *all.v), n };
 	struct request *q = data;
 	bool is_abandoned;
 
-	(void)i;
 	for (size_t k = 0; k < n; k++) {
 		mk_cluster_name(replies[k].node, all.v[k].node);
 		all.v[k].err = replies[k].err;

@@ -98,9 +98,8 @@ bool mk_batching_shares(void)
 	       (mk_self->index == 0 || here.empty_at - mk_self->now < OWN_BUSY_USEC);
 }
 
-static void on_hurry(struct mk_msg *m)
+static void on_hurry(struct mk_msg *)
 {
-	(void)m;
 	atomic_store(&node.is_hurry_posted, false);
 	mk_batching_flush();
 }
@@ -235,9 +234,8 @@ void mk_batching_request_sync(enum mk_batching_time when)
 }
 
 /* This skips the workers that have emptied their mailboxes meanwhile. */
-static void wake_all(struct mk_wtimer *t)
+static void wake_all(struct mk_wtimer *)
 {
-	(void)t;
 	for (unsigned k = 0; k < mk_worker_count; k++)
 		mk_mailbox_wake(&mk_worker(k)->mailbox);
 }

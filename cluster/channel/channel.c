@@ -215,9 +215,8 @@ static void note_unfinished(struct sender *tx)
 }
 
 /* Somebody waits for acknowledgements that were allowed to come later. */
-static void ask_for_acks(struct mk_task *t)
+static void ask_for_acks(struct mk_task *)
 {
-	(void)t;
 	for (int k = 0; k < MK_NODES_MAX; k++) {
 		if (senders[k] == NULL)
 			continue;
@@ -328,11 +327,10 @@ static void link_break(struct link *l)
 	ops.broken(tx->peer, mk_self->index);
 }
 
-static void on_closed(struct mk_conn *c, enum mk_conn_close why)
+static void on_closed(struct mk_conn *c, enum mk_conn_close)
 {
 	struct link *l = MK_CONTAINER(c, struct link, conn);
 
-	(void)why;
 	mk_conn_hear_out(c);
 	if (l->sender != NULL || l->receiver != NULL)
 		link_break(l);
@@ -563,9 +561,8 @@ static void on_shared_ack(int peer, const struct mk_channel_acked *a)
 static void acknowledge_directly(int peer);
 
 /* Ends the delays of this worker, and those that its peers have for it. */
-static void flush(struct mk_task *t)
+static void flush(struct mk_task *)
 {
-	(void)t;
 	acknowledge_directly(-1);
 	mk_batching_flush();
 	ask_for_acks(NULL);
@@ -579,11 +576,10 @@ void mk_channels_hurry(void)
 	mk_worker_run(&task);
 }
 
-static void read_acks(struct mk_worker *w, void *arg)
+static void read_acks(struct mk_worker *, void *arg)
 {
 	bool holds = mk_order_holds(NULL);
 
-	(void)w;
 	flush(NULL);
 	for (int k = 0; k < MK_NODES_MAX; k++) {
 		const struct sender *tx = senders[k];
@@ -612,9 +608,8 @@ bool mk_channels_are_at_rest(void)
 	return is_at_rest;
 }
 
-static void stop_batching(struct mk_worker *w, void *arg)
+static void stop_batching(struct mk_worker *, void *)
 {
-	(void)w, (void)arg;
 	mk_batching_stop();
 	flush(NULL);
 }
@@ -1379,10 +1374,8 @@ void mk_channels_unpack(struct mk_unpack *u)
 
 /* ---- shutdown ------------------------------------------------------------------- */
 
-void mk_channels_close(struct mk_worker *w, void *arg)
+void mk_channels_close(struct mk_worker *, void *)
 {
-	(void)w;
-	(void)arg;
 	while (receivers != NULL)
 		receiver_drop(receivers);
 	mk_batching_stop();

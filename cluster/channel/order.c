@@ -123,9 +123,8 @@ static void route_again(struct forward *d, void (*fn)(void *parcel), void *parce
 static uint64_t key_of(uint64_t entity, unsigned hops) { return entity | (uint64_t)hops << 56; }
 static uint64_t entity_of(uint64_t key) { return key & ((UINT64_C(1) << 56) - 1); }
 
-static bool is_same(const struct mk_map_node *n, const void *key, size_t key_n)
+static bool is_same(const struct mk_map_node *, const void *, size_t)
 {
-	(void)n, (void)key, (void)key_n;
 	return true;
 }
 
@@ -201,12 +200,11 @@ static void on_timeout(struct mk_wtimer *t)
 	wait_end(x, NULL);
 }
 
-static void hold(struct mk_away *a, struct mk_parcel *p)
+static void hold(struct mk_away *, struct mk_parcel *p)
 {
 	struct path *w = path_of(key_of(fingerprint_of(mk_parcel_entity(p)), p->hops));
 	struct held *h;
 
-	(void)a;
 	if (w->wait == NULL) {
 		w->wait = mk_alloc(sizeof *w->wait);
 		w->wait->path = w;
@@ -248,9 +246,8 @@ bool mk_order_holds(const struct mk_jid *sender)
 	return false;
 }
 
-static bool close_one(struct mk_map_node *n, void *arg)
+static bool close_one(struct mk_map_node *n, void *)
 {
-	(void)arg;
 	path_close(MK_CONTAINER(n, struct path, by_key));
 	return true;
 }

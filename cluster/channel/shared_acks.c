@@ -73,9 +73,8 @@ static void send_to(int peer)
 	mk_buf_free(&frame);
 }
 
-static void send_all(struct mk_task *t)
+static void send_all(struct mk_task *)
 {
-	(void)t;
 	for (int peer = 0; peer < MK_NODES_MAX; peer++)
 		if (pending[peer] != NULL)
 			send_to(peer);

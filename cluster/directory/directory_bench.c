@@ -113,9 +113,8 @@ static size_t resident_bytes(void)
 	return strtoull(second, NULL, 10) * (size_t)sysconf(_SC_PAGESIZE);
 }
 
-static bool is_not_first(const struct mk_place *p, void *arg)
+static bool is_not_first(const struct mk_place *p, void *)
 {
-	(void)arg;
 	return p->owner != 0;
 }
 

@@ -59,11 +59,10 @@ static void assert_found(const struct mk_directory *t, const struct mk_place *al
 	}
 }
 
-static void test_it_holds_what_a_list_would_hold(void **state)
+static void test_it_holds_what_a_list_would_hold(void **)
 {
 	static struct mk_place all[4000];
 
-	(void)state;
 	for (uint64_t seed = 0; seed < 20; seed++) {
 		struct mk_directory *t = mk_directory_new();
 		struct mk_dice d = { seed };
@@ -105,14 +104,13 @@ static bool is_not_of(const struct mk_place *p, void *arg)
 	return p->owner != *(const uint16_t *)arg;
 }
 
-static void test_an_owner_is_hidden_at_once_and_swept_later(void **state)
+static void test_an_owner_is_hidden_at_once_and_swept_later(void **)
 {
 	struct mk_directory *t = mk_directory_new();
 	struct mk_place found[4];
 	uint16_t gone = 1;
 	uint32_t part = 0;
 
-	(void)state;
 	mk_directory_show(t, 0, true);
 	mk_directory_show(t, 1, true);
 	for (unsigned k = 0; k < 30000; k++) {
@@ -161,14 +159,13 @@ static void *look(void *arg)
 	return (void *)missed;
 }
 
-static void test_a_reader_sees_no_partial_change(void **state)
+static void test_a_reader_sees_no_partial_change(void **)
 {
 	struct mk_dice d = { 1 };
 	pthread_t readers[2];
 	struct mk_place was;
 	void *missed;
 
-	(void)state;
 	shared = mk_directory_new();
 	mk_directory_show(shared, 0, true);
 	for (unsigned k = 0; k < 1000; k += 2)
@@ -195,13 +192,12 @@ static void test_a_reader_sees_no_partial_change(void **state)
 }
 
 /* All parts grow, and fill each other's holes in their slabs. */
-static void test_a_reader_finds_a_part_that_is_moved(void **state)
+static void test_a_reader_finds_a_part_that_is_moved(void **)
 {
 	pthread_t reader;
 	struct mk_place was;
 	void *missed;
 
-	(void)state;
 	shared = mk_directory_new();
 	atomic_store(&is_over, false);
 	mk_directory_show(shared, 0, true);

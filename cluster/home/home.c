@@ -359,11 +359,8 @@ static void resolve_conflict(struct mk_homes *h, uint64_t account)
 
 /* ---- acting as the default owner ------------------------------------------------ */
 
-static bool has_account(const struct mk_map_node *n, const void *key, size_t key_n)
+static bool has_account(const struct mk_map_node *, const void *, size_t)
 {
-	(void)key;
-	(void)key_n;
-	(void)n;
 	return true;                           /* the hash is the account     */
 }
 

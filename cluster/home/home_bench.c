@@ -25,40 +25,35 @@ struct node {
 static struct node node[2];
 static mk_usec now;
 
-static mk_usec env_now(struct mk_env *e)
+static mk_usec env_now(struct mk_env *)
 {
-	(void)e;
 	return now;
 }
 
 static const struct mk_env_ops ops = { .now = env_now };
 static struct mk_env env = { .ops = &ops };
 
-static bool send_to(void *arg, int peer, const struct mk_control *c)
+static bool send_to(void *arg, int, const struct mk_control *c)
 {
 	struct node *n = arg;
 
-	(void)peer;
 	mk_control_write(&n->out, c);
 	n->frames++;
 	return true;
 }
 
-static bool share_to(void *arg, const char *to, const struct mk_control *c)
+static bool share_to(void *arg, const char *, const struct mk_control *c)
 {
-	(void)to;
 	return send_to(arg, 0, c);
 }
 
-static void on_answered(void *arg, void *context, int home)
+static void on_answered(void *arg, void *, int home)
 {
-	(void)context;
 	((struct node *)arg)->taken += home == MK_HOME_HERE;
 }
 
-static void on_settle(void *arg, uint64_t account, uint64_t ticket)
+static void on_settle(void *arg, uint64_t, uint64_t ticket)
 {
-	(void)account;
 	mk_homes_settled(((struct node *)arg)->homes, ticket);
 }
 

@@ -31,9 +31,8 @@ static struct node node[NODES];
 static mk_usec now;
 static struct mk_buf wire[NODES][NODES];       /* from, to                  */
 
-static mk_usec env_now(struct mk_env *e)
+static mk_usec env_now(struct mk_env *)
 {
-	(void)e;
 	return now;
 }
 static const struct mk_env_ops ops = { .now = env_now };
@@ -58,18 +57,16 @@ static bool share_to(void *arg, const char *to, const struct mk_control *c)
 	return send_to(arg, to[0] - 'a', c);
 }
 
-static void on_answered(void *arg, void *context, int home)
+static void on_answered(void *, void *context, int home)
 {
-	(void)arg;
 	assert_int_equal(*(int *)context, NOT_ANSWERED);
 	*(int *)context = home;
 }
 
-static void on_settle(void *arg, uint64_t account, uint64_t ticket)
+static void on_settle(void *arg, uint64_t, uint64_t ticket)
 {
 	struct node *n = arg;
 
-	(void)account;
 	n->ticket = ticket;
 	if (!n->is_busy)
 		mk_homes_settled(n->homes, ticket);
@@ -183,13 +180,12 @@ static uint64_t account_with(int default_owner)
 
 /* ---- tests --------------------------------------------------------------------- */
 
-static void test_concurrent_requests_are_batched(void **state)
+static void test_concurrent_requests_are_batched(void **)
 {
 	enum { REQUESTS = 3000 };
 	static int home[REQUESTS];
 	unsigned requests, answers;
 
-	(void)state;
 	begin();
 	requests = node[0].requests;
 	answers = node[1].answers;
@@ -209,11 +205,10 @@ static void test_concurrent_requests_are_batched(void **state)
 	end();
 }
 
-static void test_each_node_is_default_owner_of_its_share(void **state)
+static void test_each_node_is_default_owner_of_its_share(void **)
 {
 	unsigned of[NODES] = { 0 };
 
-	(void)state;
 	begin();
 	for (unsigned k = 0; k < 3000; k++) {
 		int home = mk_homes_find(node[0].homes, account_of(k));
@@ -228,11 +223,10 @@ static void test_each_node_is_default_owner_of_its_share(void **state)
 }
 
 /* Nodes of two versions must agree on them. */
-static void test_default_owners_are_the_same_in_every_version(void **state)
+static void test_default_owners_are_the_same_in_every_version(void **)
 {
 	char owners[33] = "";
 
-	(void)state;
 	begin();
 	for (unsigned k = 0; k < sizeof owners - 1; k++) {
 		int home = mk_homes_find(node[0].homes, account_of(k));
@@ -243,11 +237,10 @@ static void test_default_owners_are_the_same_in_every_version(void **state)
 	end();
 }
 
-static void test_all_nodes_agree_on_the_successor(void **state)
+static void test_all_nodes_agree_on_the_successor(void **)
 {
 	int successor[3000];
 
-	(void)state;
 	begin();
 	for (unsigned k = 0; k < 3000; k++) {
 		successor[k] = mk_homes_successor(node[1].homes, account_of(k));
@@ -268,9 +261,8 @@ static void test_all_nodes_agree_on_the_successor(void **state)
 	end();
 }
 
-static void test_the_former_default_owner_is_known_for_ten_seconds(void **state)
+static void test_the_former_default_owner_is_known_for_ten_seconds(void **)
 {
-	(void)state;
 	begin();
 	const uint64_t moves = account_with(2), stays = account_with(0);
 	mk_homes_retire(node[2].homes);
@@ -287,12 +279,11 @@ static void test_the_former_default_owner_is_known_for_ten_seconds(void **state)
 	end();
 }
 
-static void test_the_accounts_of_a_lost_node_are_known_after_its_return(void **state)
+static void test_the_accounts_of_a_lost_node_are_known_after_its_return(void **)
 {
 	int home = NOT_ANSWERED;
 	uint64_t account;
 
-	(void)state;
 	begin();
 	account = account_with(2);
 	mk_homes_acquire(node[2].homes, account, &home);
@@ -309,12 +300,11 @@ static void test_the_accounts_of_a_lost_node_are_known_after_its_return(void **s
 	end();
 }
 
-static void test_the_default_owner_settles_before_another_node_opens(void **state)
+static void test_the_default_owner_settles_before_another_node_opens(void **)
 {
 	int home = NOT_ANSWERED, other = NOT_ANSWERED;
 	uint64_t account;
 
-	(void)state;
 	begin();
 	account = account_with(1);
 	node[1].is_busy = true;
@@ -344,9 +334,8 @@ static void test_the_default_owner_settles_before_another_node_opens(void **stat
 	end();
 }
 
-static void test_the_first_owner_wins_a_conflict(void **state)
+static void test_the_first_owner_wins_a_conflict(void **)
 {
-	(void)state;
 	for (int first = 0; first < 2; first++) {
 		int home[2] = { NOT_ANSWERED, NOT_ANSWERED }, again = NOT_ANSWERED;
 
@@ -377,12 +366,11 @@ static void test_the_first_owner_wins_a_conflict(void **state)
 	}
 }
 
-static void test_requests_of_one_node_share_an_answer(void **state)
+static void test_requests_of_one_node_share_an_answer(void **)
 {
 	int home[3] = { NOT_ANSWERED, NOT_ANSWERED, NOT_ANSWERED };
 	uint64_t account;
 
-	(void)state;
 	begin();
 	account = account_with(1);
 	mk_homes_acquire(node[0].homes, account, &home[0]);
@@ -400,9 +388,8 @@ static void test_requests_of_one_node_share_an_answer(void **state)
 	assert_int_equal(home[0], NOT_ANSWERED);
 }
 
-static void test_after_an_upgrade_a_node_waits_for_those_that_were_there(void **state)
+static void test_after_an_upgrade_a_node_waits_for_those_that_were_there(void **)
 {
-	(void)state;
 	make_nodes(2);
 	link_nodes(0, 1, MK_MEMBER_ALIVE);
 	pass(1000 * MS);
@@ -417,13 +404,12 @@ static void test_after_an_upgrade_a_node_waits_for_those_that_were_there(void **
 	end();
 }
 
-static void test_malformed_cells_do_no_harm(void **state)
+static void test_malformed_cells_do_no_harm(void **)
 {
 	static struct mk_control c;
 	struct mk_dice d = { 1 };
 	int home = NOT_ANSWERED;
 
-	(void)state;
 	begin();
 	node[0].is_busy = true;
 	mk_homes_acquire(node[0].homes, account_with(1), &home);
@@ -452,7 +438,7 @@ static void test_malformed_cells_do_no_harm(void **state)
 
 static _Atomic bool is_over;
 
-static void *look(void *arg)
+static void *look(void *)
 {
 	struct mk_quiet quiet = { 0 };
 	uintptr_t wrong = 0;
@@ -465,16 +451,14 @@ static void *look(void *arg)
 		mk_quiet_pass(&quiet);
 	}
 	mk_quiet_leave(&quiet);
-	(void)arg;
 	return (void *)wrong;
 }
 
-static void test_any_thread_may_look_while_nodes_come_and_go(void **state)
+static void test_any_thread_may_look_while_nodes_come_and_go(void **)
 {
 	pthread_t reader;
 	void *wrong;
 
-	(void)state;
 	begin();
 	assert_int_equal(pthread_create(&reader, NULL, look, NULL), 0);
 	for (int k = 0; k < 300; k++) {

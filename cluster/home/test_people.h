@@ -57,12 +57,11 @@ static void person_answered(void *arg, void *context, int home)
 	x->ends = 0;
 }
 
-static void person_settle(void *arg, uint64_t account, uint64_t ticket)
+static void person_settle(void *arg, uint64_t, uint64_t ticket)
 {
 	struct people *p = arg;
 	struct mk_dice *d = mk_world_dice(p->w);
 
-	(void)account;
 	/* Most accounts have no work in progress. A few take very long. */
 	if (mk_dice_is(d, 60) || p->settles == PEOPLE_SETTLES) {
 		mk_homes_settled(p->homes, ticket);

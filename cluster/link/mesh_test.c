@@ -163,11 +163,10 @@ static void on_changed(void *arg, const struct mk_member *m, enum mk_member_stat
 		wrong(l->run, "node-%u takes a clone for node-%u", l->node, of->node);
 }
 
-static void on_refused(void *arg, const char *address, enum mk_refusal why)
+static void on_refused(void *arg, const char *, enum mk_refusal why)
 {
 	struct process *l = arg;
 
-	(void)address;
 	l->has_rival |= why == MK_REFUSED_NAME;
 }
 

@@ -225,11 +225,10 @@ static struct domain *find_or_add(struct mk_str name)
 	return d;
 }
 
-static bool remove_domain(struct mk_map_node *n, void *arg)
+static bool remove_domain(struct mk_map_node *n, void *)
 {
 	struct domain *d = domain_of(n);
 
-	(void)arg;
 	all.is_dirty |= d->is_stored;
 	mk_map_remove(&all.domains, n);
 	mk_tls_export_fini(&d->files);
@@ -459,9 +458,8 @@ void mk_certificates_commit(void)
 	mk_buf_free(&changes);
 }
 
-static void ignore_change(void *arg, const char *domain, int64_t from_s, int64_t to_s)
+static void ignore_change(void *, const char *, int64_t, int64_t)
 {
-	(void)arg, (void)domain, (void)from_s, (void)to_s;
 }
 
 void mk_certificates_apply(void)

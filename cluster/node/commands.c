@@ -223,9 +223,8 @@ COMMAND_FOR(MK_CMD_NO_TOKEN, MK_CMD_HERE, cluster_join, "cluster join", "POST /c
 	return r;
 }
 
-static void erase_certificates(void *arg)
+static void erase_certificates(void *)
 {
-	(void)arg;
 	mk_certificates_erase();
 }
 

@@ -127,11 +127,10 @@ static void on_looked_up(struct mk_msg *m)
 	mk_free(l);
 }
 
-static void run_lookup(struct mk_job *j, void *thread_data)
+static void run_lookup(struct mk_job *j, void *)
 {
 	struct lookup *l = MK_CONTAINER(j, struct lookup, job);
 
-	(void)thread_data;
 	mk_lookup_run(l, AI_ADDRCONFIG);
 	l->job.msg.fn = on_looked_up;
 	mk_sockets_post(l->sockets, &l->job.msg);

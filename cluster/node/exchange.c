@@ -83,7 +83,7 @@ static void send_ca_key(int node)
 /* These return -MK_EINVAL if the message is malformed. */
 typedef int handler_fn(int node, const char *peer, struct mk_str bytes);
 
-static int handle_offer(int node, const char *peer, struct mk_str bytes)
+static int handle_offer(int node, const char *, struct mk_str bytes)
 {
 	struct mk_fields f = mk_fields_of(bytes);
 	uint64_t theirs = mk_field_int(&f, UINT64_MAX), ours = ca_flags();
@@ -91,7 +91,6 @@ static int handle_offer(int node, const char *peer, struct mk_str bytes)
 	int is_behind = mk_fields_end(&f) < 0 ? -MK_EINVAL :
 		mk_certificates_compare(list, send_certificate, node);
 
-	(void)peer;
 	if (is_behind < 0)
 		return is_behind;
 	if ((theirs & HAS_CA_KEY) != 0) {
@@ -105,17 +104,15 @@ static int handle_offer(int node, const char *peer, struct mk_str bytes)
 	return 0;
 }
 
-static int handle_certificate(int node, const char *peer, struct mk_str bytes)
+static int handle_certificate(int, const char *peer, struct mk_str bytes)
 {
-	(void)node;
 	return mk_certificates_receive(bytes, peer);
 }
 
-static int handle_ca_key(int node, const char *peer, struct mk_str bytes)
+static int handle_ca_key(int, const char *peer, struct mk_str bytes)
 {
 	struct mk_diag d = { 0 };
 
-	(void)node;
 	if (ca_flags() != WANTS_CA_KEY)
 		return 0;
 	if (mk_ca_import_key(exchange.data_dir, bytes, &d) < 0) {
@@ -131,9 +128,8 @@ static int handle_ca_key(int node, const char *peer, struct mk_str bytes)
 	return 0;
 }
 
-static int handle_event(int node, const char *peer, struct mk_str bytes)
+static int handle_event(int node, const char *, struct mk_str)
 {
-	(void)peer, (void)bytes;
 	mk_certificates_list(mk_exchange_send_list, node);
 	return 0;
 }
@@ -162,11 +158,10 @@ static void run_on_main(void *arg)
 		mk_certificates_apply();
 }
 
-static void run_task(struct mk_job *j, void *thread_data)
+static void run_task(struct mk_job *j, void *)
 {
 	struct task *t = MK_CONTAINER(j, struct task, job);
 
-	(void)thread_data;
 	mk_server->call(run_on_main, t);
 	explicit_bzero(t->bytes, t->n);
 	mk_free(t);
@@ -193,10 +188,9 @@ static void queue(handler_fn *handle, int node, struct mk_str bytes)
 	pthread_mutex_unlock(&exchange.lock);
 }
 
-static void on_message(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void on_message(struct mk_inst *, const struct mk_cluster_msg *m, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
-	(void)i, (void)e;
 	if (m->node >= 0)
 		queue(mk_streq(m->name, OFFER) ? handle_offer :
 			mk_streq(m->name, CERTIFICATE) ? handle_certificate : handle_ca_key,
@@ -205,9 +199,8 @@ static void on_message(struct mk_inst *i, const struct mk_cluster_msg *m, struct
 		mk_cluster_answer(&q, 0, MK_STR(""));
 }
 
-static void on_node(struct mk_inst *i, enum mk_cluster_event what, int node)
+static void on_node(struct mk_inst *, enum mk_cluster_event what, int node)
 {
-	(void)i;
 	if (mk_worker_here() == 0 && (what == MK_CLUSTER_UP || what == MK_CLUSTER_MISSED))
 		queue(handle_event, node, MK_STR(""));
 }
@@ -219,9 +212,8 @@ static void on_timer(struct mk_wtimer *t)
 	mk_wtimer_start(t, REPEAT_MS, on_timer);
 }
 
-static void start_timer(struct mk_worker *w, void *arg)
+static void start_timer(struct mk_worker *w, void *)
 {
-	(void)arg;
 	if (w->index == 0)
 		mk_wtimer_start(&exchange.timer, REPEAT_MS, on_timer);
 }

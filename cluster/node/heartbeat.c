@@ -104,9 +104,8 @@ static void on_timer(struct mk_wtimer *t)
 	mk_wtimer_start(t, own.period_ms, on_timer);
 }
 
-static void start_timer(struct mk_worker *w, void *arg)
+static void start_timer(struct mk_worker *w, void *)
 {
-	(void)arg;
 	if (w->index == 0)
 		mk_wtimer_start(&own.timer, own.period_ms, on_timer);
 }

@@ -50,17 +50,15 @@ static void run_soon(void) { here.next_run = 0; }
 
 /* ---- what the protocol needs ----------------------------------------------------------- */
 
-static void send_message(void *arg, const char *name, struct mk_str message)
+static void send_message(void *, const char *name, struct mk_str message)
 {
-	(void)arg;
 	mk_mesh_send_lease(mk_local.mesh, name, message);
 }
 
-static bool is_reachable(void *arg, const char *name, uint64_t process)
+static bool is_reachable(void *, const char *name, uint64_t process)
 {
 	const struct mk_member *m = mk_members_find(mk_mesh_members(mk_local.mesh), mk_strz(name));
 
-	(void)arg;
 	if (m == NULL || m->epoch != process || !mk_member_is_visible(m))
 		return mk_proof_is_awaited_by(process);
 	return true;
@@ -73,9 +71,8 @@ static void on_stored(const struct mk_lease_row *row)
 	run_soon();
 }
 
-static void access_row(void *arg, const struct mk_view *next, uint64_t version)
+static void access_row(void *, const struct mk_view *next, uint64_t version)
 {
-	(void)arg;
 	mk_lease_row_access(mk_local.lease, next, version, on_stored);
 }
 

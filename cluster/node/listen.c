@@ -36,14 +36,13 @@ static void make_room(struct mk_sockets *s)
 	mk_pipe_free(oldest);
 }
 
-static void on_accept(evutil_socket_t listener, short what, void *arg)
+static void on_accept(evutil_socket_t listener, short, void *arg)
 {
 	struct mk_sockets *s = arg;
 	struct sockaddr_storage other = { 0 };
 	socklen_t n = sizeof(other);
 	int fd;
 
-	(void)what;
 	for (; (fd = accept4(listener, (struct sockaddr *)&other, &n, SOCK_NONBLOCK | SOCK_CLOEXEC)) >= 0;
 	     n = sizeof(other)) {
 		struct mk_pipe *p = mk_pipe_new(s);

@@ -43,11 +43,10 @@ static mk_usec flush_directory(mk_usec now, mk_usec *last_flush)
 	return INT64_MAX;
 }
 
-static void *run(void *arg)
+static void *run(void *)
 {
 	mk_usec now, next, last_flush = 0, again;
 
-	(void)arg;
 	while (!atomic_load(&mk_local.is_over)) {
 		now = mk_sockets_now(mk_local.sockets);
 		mk_node_report_crash();

@@ -35,13 +35,12 @@ uint64_t mk_node_next_serial(void)
 struct state_write { struct mk_job job; uint64_t serial; struct mk_buf text; };
 
 /* Writes are serialised, and an older state never replaces a newer one. */
-static void write_state(struct mk_job *j, void *thread_data)
+static void write_state(struct mk_job *j, void *)
 {
 	static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 	static uint64_t latest;
 	struct state_write *w = MK_CONTAINER(j, struct state_write, job);
 
-	(void)thread_data;
 	pthread_mutex_lock(&lock);
 	if (w->serial > latest && mk_file_replace(mk_local.file, w->text.p, w->text.n) < 0)
 		mk_log(NULL, MK_WARN, "the addresses of other nodes can't be saved for the next start",

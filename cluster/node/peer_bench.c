@@ -64,9 +64,8 @@ static void print_event(const char *what) { printf("%s %.3f\n", what, (double)mk
 
 /* ---- events of the mesh --------------------------------------------------------- */
 
-static int peer_of(void *arg, const char *name)
+static int peer_of(void *, const char *)
 {
-	(void)arg, (void)name;
 	return REAL;
 }
 
@@ -76,9 +75,8 @@ static struct mk_pipe *dial_real_only(struct mk_env *e, const char *address, voi
 	return self.socket_ops->dial(e, mk_streq(address, self.real_address) ? address : "", link);
 }
 
-static void on_changed(void *arg, const struct mk_member *m, enum mk_member_state was)
+static void on_changed(void *, const struct mk_member *m, enum mk_member_state was)
 {
-	(void)arg;
 	if (m->state == MK_MEMBER_SUSPECT)
 		print_event("suspect");
 	mk_share_changed(self.share, m);
@@ -91,23 +89,20 @@ static void on_changed(void *arg, const struct mk_member *m, enum mk_member_stat
 	}
 }
 
-static void on_linked(void *arg, const char *name, uint64_t epoch)
+static void on_linked(void *, const char *name, uint64_t epoch)
 {
-	(void)arg;
 	mk_share_linked(self.share, name, epoch);
 	mk_homes_linked(self.homes, REAL);
 }
 
-static void on_unlinked(void *arg, const char *name)
+static void on_unlinked(void *, const char *name)
 {
-	(void)arg;
 	mk_share_unlinked(self.share, name);
 	mk_homes_unlinked(self.homes, REAL);
 }
 
-static void on_received(void *arg, const char *name, const struct mk_control *c)
+static void on_received(void *, const char *name, const struct mk_control *c)
 {
-	(void)arg;
 	if (c->type == MK_FRAME_OWNER_RES && c->is_ready && !self.is_real_ready) {
 		self.is_real_ready = true;
 		print_event("ready");
@@ -139,27 +134,24 @@ static bool on_lease(void *, const char *name, uint64_t process, struct mk_str m
 	return true;
 }
 
-static void on_refused(void *arg, const char *address, enum mk_refusal why)
+static void on_refused(void *, const char *address, enum mk_refusal why)
 {
-	(void)arg;
 	if (why != MK_REFUSED_EPOCH && why != MK_REFUSED_UNPROVEN)
 		fprintf(stderr, "%s refuses this peer, for reason %d\n", address, why);
 }
 
-static void on_renewed(void *arg, uint64_t epoch) { (void)arg, (void)epoch; }
-static void on_writable(void *arg) { (void)arg; }
+static void on_renewed(void *, uint64_t) { }
+static void on_writable(void *) { }
 
-static void on_broken(void *arg, const char *from)
+static void on_broken(void *, const char *from)
 {
-	(void)arg;
 	fprintf(stderr, "malformed frame from %s\n", from);
 }
 
 /* ---- logins --------------------------------------------------------------------- */
 
-static bool share_send(void *arg, const char *to, const struct mk_control *c)
+static bool share_send(void *, const char *to, const struct mk_control *c)
 {
-	(void)arg;
 	return mk_mesh_send(self.mesh, to, c);
 }
 
@@ -168,11 +160,10 @@ static bool homes_send(void *arg, int peer, const struct mk_control *c)
 	return peer != REAL || share_send(arg, self.real_name, c);
 }
 
-static void on_answered(void *arg, void *context, int home)
+static void on_answered(void *, void *context, int home)
 {
 	mk_usec *since = context, took = mk_now_usec() - *since;
 
-	(void)arg;
 	self.counts.requests++;
 	self.counts.logins += home == MK_HOME_HERE;
 	if (took > self.counts.slowest)
@@ -180,15 +171,13 @@ static void on_answered(void *arg, void *context, int home)
 	mk_free(since);
 }
 
-static void on_settle(void *arg, uint64_t account, uint64_t ticket)
+static void on_settle(void *, uint64_t, uint64_t ticket)
 {
-	(void)arg, (void)account;
 	mk_homes_settled(self.homes, ticket);
 }
 
-static void on_lost(void *arg, uint64_t account)
+static void on_lost(void *, uint64_t account)
 {
-	(void)arg;
 	mk_homes_release(self.homes, account);
 }
 
@@ -213,11 +202,10 @@ static void log_in_and_out(void)
 
 /* ---- channels ------------------------------------------------------------------- */
 
-static bool on_channel(void *arg, int peer, unsigned worker, bool is_ours, struct mk_pipe *pipe)
+static bool on_channel(void *, int, unsigned worker, bool is_ours, struct mk_pipe *pipe)
 {
 	struct channel c = { .worker = is_ours ? (int)worker : -1 };
 
-	(void)arg, (void)peer;
 	c.fd = mk_sockets_take(pipe, &c.tls);
 	if (c.fd < 0)
 		return false;

@@ -13,9 +13,8 @@
 
 static bool has_had_peer;
 
-static int peer_of(void *arg, const char *name)
+static int peer_of(void *, const char *name)
 {
-	(void)arg;
 	for (int k = 0; k < MK_NODES_MAX; k++)
 		if (mk_streq(mk_local.peer[k].name, name))
 			return k;
@@ -94,11 +93,10 @@ static bool admits(void *arg, const char *name, uint64_t epoch)
 	return k >= 0 && mk_local.peer[k].is_up && mk_local.peer[k].shown.epoch == epoch;
 }
 
-static void on_greeted(void *arg, const char *name, uint64_t epoch)
+static void on_greeted(void *, const char *name, uint64_t epoch)
 {
 	int k = mk_node_add_peer(name);
 
-	(void)arg;
 	mk_local.trouble[0] = '\0';
 	has_had_peer = true;
 	mk_proof_linked(epoch);
@@ -109,21 +107,19 @@ static void on_greeted(void *arg, const char *name, uint64_t epoch)
 
 static void on_outdated(void *, struct mk_str name, uint32_t minor) { mk_node_lease_outdated(name, minor); }
 
-static void on_changed(void *arg, const struct mk_member *m, enum mk_member_state was)
+static void on_changed(void *, const struct mk_member *m, enum mk_member_state was)
 {
-	(void)arg;
 	if (mk_member_is_visible(m) && was > MK_MEMBER_SUSPECT)
 		mk_node_save_state();
 	mk_node_show(mk_node_add_peer(m->name));
 }
 
-static bool on_lease(void *arg, const char *name, uint64_t epoch, struct mk_str message)
+static bool on_lease(void *, const char *name, uint64_t epoch, struct mk_str message)
 {
-	(void)arg;
 	return mk_node_lease_receive(name, epoch, message);
 }
 
-static void on_refused(void *arg, const char *address, enum mk_refusal why)
+static void on_refused(void *, const char *address, enum mk_refusal why)
 {
 	static const char *const reasons[] = {
 		[MK_REFUSED_CLUSTER] = "it uses other storage, so it belongs to another cluster",
@@ -135,7 +131,6 @@ static void on_refused(void *arg, const char *address, enum mk_refusal why)
 	const char *text = (size_t)why < sizeof(reasons) / sizeof(*reasons) && reasons[why] != NULL ?
 		reasons[why] : "it gives a reason that this version does not know";
 
-	(void)arg;
 	if (why == MK_REFUSED_NOT || why == MK_REFUSED_SELF || why == MK_REFUSED_UNPROVEN)
 		return;
 	/* This node has shared its storage with others, so its own settings are right. */
@@ -150,31 +145,27 @@ static void on_refused(void *arg, const char *address, enum mk_refusal why)
 			text);
 }
 
-static void on_renewed(void *arg, uint64_t epoch)
+static void on_renewed(void *, uint64_t epoch)
 {
-	(void)arg;
 	mk_local.epoch = epoch;
 	mk_node_save_state();
 	mk_node_lease_renewed(epoch);
 }
 
-static void on_linked(void *arg, const char *name, uint64_t epoch)
+static void on_linked(void *, const char *name, uint64_t epoch)
 {
-	(void)arg;
 	mk_share_linked(mk_local.tables.share, name, epoch);
 	mk_homes_linked(mk_local.tables.homes, peer_of(NULL, name));
 }
 
-static void on_unlinked(void *arg, const char *name)
+static void on_unlinked(void *, const char *name)
 {
-	(void)arg;
 	mk_share_unlinked(mk_local.tables.share, name);
 	mk_homes_unlinked(mk_local.tables.homes, peer_of(NULL, name));
 }
 
-static void on_received(void *arg, const char *name, const struct mk_control *c)
+static void on_received(void *, const char *name, const struct mk_control *c)
 {
-	(void)arg;
 	if (c->type == MK_FRAME_CRASH) {
 		mk_node_receive_crash(name, c);
 		return;
@@ -184,12 +175,11 @@ static void on_received(void *arg, const char *name, const struct mk_control *c)
 }
 
 /* Nothing to do: each loop iteration ends with a flush. */
-static void on_writable(void *arg) { (void)arg; }
+static void on_writable(void *) { }
 
 /* from is the node's address or name. */
-static void on_broken(void *arg, const char *from)
+static void on_broken(void *, const char *from)
 {
-	(void)arg;
 	mk_metric_bump(mk_metric_id("meerkat_cluster_broken_total",
 		"Links to other nodes that were closed because of a malformed frame.", MK_COUNTER, NULL), 1);
 	mk_log(NULL, MK_WARN, "malformed frame from a cluster node; link closed", "from=%s", from);
@@ -225,23 +215,20 @@ void mk_node_wire_mesh(struct mk_mesh_conf *c)
 
 /* ---- events of the directory and the homes -------------------------------------- */
 
-static bool share_send(void *arg, const char *to, const struct mk_control *c)
+static bool share_send(void *, const char *to, const struct mk_control *c)
 {
-	(void)arg;
 	return mk_mesh_send(mk_local.mesh, to, c);
 }
 
-static bool homes_send(void *arg, int peer, const struct mk_control *c)
+static bool homes_send(void *, int peer, const struct mk_control *c)
 {
-	(void)arg;
 	return mk_mesh_send(mk_local.mesh, mk_local.peer[peer].name, c);
 }
 
-static void on_answered(void *arg, void *request, int home)
+static void on_answered(void *, void *request, int home)
 {
 	struct mk_ownership_request *r = request;
 
-	(void)arg;
 	r->former_owner = mk_homes_former_owner(mk_local.tables.homes, r->account);
 	mk_node_answer(r, home);
 }
@@ -252,9 +239,8 @@ static void on_settle(void *arg, uint64_t account, uint64_t ticket)
 	mk_local.events->settle(account, ticket);
 }
 
-static void on_lost(void *arg, uint64_t account)
+static void on_lost(void *, uint64_t account)
 {
-	(void)arg;
 	mk_local.events->lost(account);
 }
 
@@ -265,9 +251,8 @@ static void on_moved(void *arg)
 		mk_local.events->moved();
 }
 
-static bool is_expected(void *arg, uint64_t account)
+static bool is_expected(void *, uint64_t account)
 {
-	(void)arg;
 	return mk_local.events->is_expected != NULL && mk_local.events->is_expected(account);
 }
 
@@ -285,13 +270,12 @@ void mk_node_wire_tables(struct mk_share_conf *share, struct mk_homes_conf *home
 
 /* ---- channels ------------------------------------------------------------------- */
 
-static bool on_channel(void *arg, int peer, unsigned worker, bool is_ours, struct mk_pipe *pipe)
+static bool on_channel(void *, int peer, unsigned worker, bool is_ours, struct mk_pipe *pipe)
 {
 	gnutls_session_t tls;
 	bool is_relayed = mk_sockets_is_relayed(pipe);
 	int fd = mk_sockets_take(pipe, &tls);
 
-	(void)arg;
 	if (fd < 0)
 		return false;
 	mk_local.peer[peer].is_relayed |= is_relayed;

@@ -241,12 +241,11 @@ static void give_away(struct mk_pipe *p)
 		take(fd, tls);
 }
 
-static void on_socket(evutil_socket_t fd, short what, void *arg)
+static void on_socket(evutil_socket_t, short, void *arg)
 {
 	struct mk_pipe *p = arg;
 	int r;
 
-	(void)fd, (void)what;
 	p->received = 0;
 	if (p->relay != NULL) {
 		if (!mk_relay_copy(p))

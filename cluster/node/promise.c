@@ -135,18 +135,16 @@ static void call_free(struct call *c)
 	mk_free(c);
 }
 
-static void on_ready(void *node, void *call)
+static void on_ready(void *, void *call)
 {
 	struct call *c = call;
 
-	(void)node;
 	if (!receive(c) || !(c->is_dialled ? give(c) : take(c)))
 		call_free(c);
 }
 
-static void *on_accepted(void *node, struct mk_pipe *pipe)
+static void *on_accepted(void *, struct mk_pipe *pipe)
 {
-	(void)node;
 	if (mk_list_empty(&here.calls) && !may_promise())
 		mk_env_wake(here.env, mk_env_now(here.env) + TIMEOUT);
 	struct call *c = call_new();
@@ -198,9 +196,8 @@ static void *run_early(void *sockets)
 	return NULL;
 }
 
-static void on_stop(struct mk_msg *m)
+static void on_stop(struct mk_msg *)
 {
-	(void)m;
 	early.is_stopping = true;
 }
 

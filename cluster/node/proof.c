@@ -156,9 +156,8 @@ static void refresh(void)
 
 /* ---- whether this process uses a former primary -------------------------------------- */
 
-static void end_comparison(struct mk_msg *m)
+static void end_comparison(struct mk_msg *)
 {
-	(void)m;
 	hosts.is_unsure = hosts.result == MK_HOST_UNSURE;
 	hosts.is_current = hosts.result == MK_HOST_CURRENT;
 	if (hosts.result == MK_HOST_BEHIND)
@@ -168,9 +167,8 @@ static void end_comparison(struct mk_msg *m)
 	hosts.next = mk_now_usec() + COMPARE_TIME * mk_local.timeout_factor;
 }
 
-static void run_comparison(struct mk_job *j, void *st)
+static void run_comparison(struct mk_job *, void *)
 {
-	(void)j, (void)st;
 	hosts.result = mk_generation_compare();
 	hosts.msg = (struct mk_msg){ .fn = end_comparison };
 	mk_node_post(&hosts.msg);

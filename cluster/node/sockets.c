@@ -24,9 +24,8 @@ void mk_sockets_set_timeout_factor(struct mk_sockets *s, int64_t timeout_factor)
 
 static mk_usec env_now(struct mk_env *e) { return mk_sockets_now(side_of(e)->sockets); }
 
-static void env_random(struct mk_env *e, void *out, size_t n)
+static void env_random(struct mk_env *, void *out, size_t n)
 {
-	(void)e;
 	mk_random(out, n);
 }
 
@@ -45,11 +44,10 @@ static void env_wake(struct mk_env *e, mk_usec at)
 	event_add(side_of(e)->alarm, &t);
 }
 
-static void on_alarm(evutil_socket_t fd, short what, void *arg)
+static void on_alarm(evutil_socket_t, short, void *arg)
 {
 	struct side *side = arg;
 
-	(void)fd, (void)what;
 	side->env.events->woken(side->env.node);
 }
 
@@ -74,12 +72,11 @@ struct mk_env *mk_sockets_env(struct mk_sockets *s, enum mk_peer_auth_kind kind)
 
 /* ---- the loop ------------------------------------------------------------------- */
 
-static void on_tick(evutil_socket_t fd, short what, void *arg)
+static void on_tick(evutil_socket_t, short, void *arg)
 {
 	struct mk_sockets *s = arg;
 	mk_usec now = mk_now_usec();
 
-	(void)fd, (void)what;
 	if (s->accepts != NULL)
 		event_add(s->accepts, NULL);
 	MK_LIST_EACH(n, &s->pipes) {
@@ -109,15 +106,14 @@ void mk_sockets_drain(struct mk_sockets *s)
 }
 
 /* The mailbox is emptied at the end of each loop iteration. */
-static void on_mail(evutil_socket_t fd, short what, void *arg)
+static void on_mail(evutil_socket_t, short, void *arg)
 {
-	(void)fd, (void)what;
 	mk_mailbox_unkick(&((struct mk_sockets *)arg)->mailbox);
 }
 
 void mk_sockets_post(struct mk_sockets *s, struct mk_msg *m) { mk_mailbox_put(&s->mailbox, m); }
 
-static void on_limit(evutil_socket_t fd, short what, void *arg) { (void)fd, (void)what, (void)arg; }
+static void on_limit(evutil_socket_t, short, void *) { }
 
 void mk_sockets_turn(struct mk_sockets *s, mk_usec until)
 {

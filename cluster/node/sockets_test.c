@@ -44,9 +44,8 @@ static struct one a, b;
 
 /* ---- files ------------------------------------------------------------------------- */
 
-static int remove_one(const char *path, const struct stat *st, int type, struct FTW *f)
+static int remove_one(const char *path, const struct stat *, int, struct FTW *)
 {
-	(void)st, (void)type, (void)f;
 	return remove(path);
 }
 
@@ -97,31 +96,27 @@ static struct mk_peer_auth *auth_of(const char *dir, const char *name, const cha
 
 /* ---- nodes ------------------------------------------------------------------------- */
 
-static void on_changed(void *arg, const struct mk_member *m, enum mk_member_state was)
+static void on_changed(void *arg, const struct mk_member *m, enum mk_member_state)
 {
 	struct one *x = arg;
 
-	(void)was;
 	if (x->dialer != NULL && m->state == MK_MEMBER_ALIVE)
 		mk_dialer_up(x->dialer, 0, m->name);
 }
-static void on_refused(void *arg, const char *address, enum mk_refusal why)
+static void on_refused(void *arg, const char *, enum mk_refusal)
 {
-	(void)address, (void)why;
 	((struct one *)arg)->refused++;
 }
-static void on_renewed(void *arg, uint64_t epoch) { (void)arg, (void)epoch; }
-static void on_linked(void *arg, const char *name, uint64_t epoch) { (void)arg, (void)name, (void)epoch; }
-static void on_unlinked(void *arg, const char *name) { (void)arg, (void)name; }
-static void on_received(void *arg, const char *name, const struct mk_control *c)
+static void on_renewed(void *, uint64_t) { }
+static void on_linked(void *, const char *, uint64_t) { }
+static void on_unlinked(void *, const char *) { }
+static void on_received(void *arg, const char *, const struct mk_control *)
 {
-	(void)name, (void)c;
 	((struct one *)arg)->received++;
 }
-static void on_writable(void *arg) { (void)arg; }
-static void on_broken(void *arg, const char *address)
+static void on_writable(void *) { }
+static void on_broken(void *arg, const char *)
 {
-	(void)address;
 	((struct one *)arg)->broken++;
 }
 
@@ -197,9 +192,8 @@ static const char secret[] = "0123456789abcdef", other_secret[] = "fedcba9876543
 
 /* ---- tests ------------------------------------------------------------------------- */
 
-static void test_nodes_of_one_cluster_find_each_other(void **state)
+static void test_nodes_of_one_cluster_find_each_other(void **)
 {
-	(void)state;
 	give(&a, "a", "x");
 	give(&b, "b", "x");
 	start(&a, "a", auth_of(a.dir, "a", secret, NULL), NULL);
@@ -214,9 +208,8 @@ static void test_nodes_of_one_cluster_find_each_other(void **state)
 	stop_node(&b);
 }
 
-static void test_a_secret_is_changed_one_node_after_the_other(void **state)
+static void test_a_secret_is_changed_one_node_after_the_other(void **)
 {
-	(void)state;
 	give(&a, "a", "x");
 	give(&b, "b", "x");
 	start(&a, "a", auth_of(a.dir, "a", other_secret, secret), NULL);
@@ -226,9 +219,8 @@ static void test_a_secret_is_changed_one_node_after_the_other(void **state)
 	stop_node(&b);
 }
 
-static int peer_of(void *arg, const char *name)
+static int peer_of(void *, const char *)
 {
-	(void)arg, (void)name;
 	return 0;
 }
 
@@ -278,9 +270,8 @@ static void use_channel(struct one *from, struct one *to, unsigned worker)
 	from->outgoing[worker].fd = to->incoming[worker].fd = 0;
 }
 
-static void test_each_worker_gets_a_link_of_its_own(void **state)
+static void test_each_worker_gets_a_link_of_its_own(void **)
 {
-	(void)state;
 	give(&a, "a", "x");
 	give(&b, "b", "x");
 	start(&a, "a", auth_of(a.dir, "a", secret, NULL), NULL);
@@ -298,11 +289,10 @@ static void test_each_worker_gets_a_link_of_its_own(void **state)
 	stop_node(&b);
 }
 
-static void test_a_seed_may_be_a_name(void **state)
+static void test_a_seed_may_be_a_name(void **)
 {
 	char seed[32];
 
-	(void)state;
 	give(&a, "a", "x");
 	give(&b, "b", "x");
 	start(&a, "a", auth_of(a.dir, "a", secret, NULL), NULL);
@@ -316,12 +306,11 @@ static void test_a_seed_may_be_a_name(void **state)
 /* A fake member that sends a malformed frame. */
 static int garbage_sent;                       /* how much of it was sent       */
 
-static void *on_accepted(void *node, struct mk_pipe *pipe)
+static void *on_accepted(void *, struct mk_pipe *)
 {
-	(void)node, (void)pipe;
 	return NULL;
 }
-static void on_woken(void *node) { (void)node; }
+static void on_woken(void *) { }
 static void on_ready(void *node, void *link)
 {
 	struct mk_pipe **pipe = link;
@@ -333,13 +322,12 @@ static void on_ready(void *node, void *link)
 		garbage_sent = mk_env_send(node, *pipe, nonsense, sizeof(nonsense));
 }
 
-static void test_a_malformed_frame_closes_the_link(void **state)
+static void test_a_malformed_frame_closes_the_link(void **)
 {
 	static const struct mk_env_events events = { on_woken, on_accepted, on_ready };
 	struct mk_pipe *pipe = NULL;
 	struct mk_env *env;
 
-	(void)state;
 	give(&a, "a", "x");
 	give(&b, "b", "x");
 	start(&a, "a", auth_of(a.dir, "a", secret, NULL), NULL);
@@ -367,9 +355,8 @@ static void stay_apart(struct mk_peer_auth *auth, const char *name)
 	assert_int_equal(mk_members_count(mk_mesh_members(b.mesh)), 0);
 }
 
-static void test_another_secret_or_ca_is_refused(void **state)
+static void test_another_secret_or_ca_is_refused(void **)
 {
-	(void)state;
 	give(&b, "b", "x");
 	stay_apart(auth_of(b.dir, "b", other_secret, NULL), "b");
 	stop_node(&a);
@@ -380,9 +367,8 @@ static void test_another_secret_or_ca_is_refused(void **state)
 	stop_node(&b);
 }
 
-static void test_a_node_has_the_name_in_its_certificate(void **state)
+static void test_a_node_has_the_name_in_its_certificate(void **)
 {
-	(void)state;
 	give(&b, "b", "x");
 	assert_null(auth_of(b.dir, "c", secret, NULL));
 	/* A node whose certificate has another name. */
@@ -415,13 +401,12 @@ static bool is_hung_up_on(int fd)
 	}
 }
 
-static void test_unauthenticated_connections_are_limited(void **state)
+static void test_unauthenticated_connections_are_limited(void **)
 {
 	/* The start of a TLS handshake that is too long. */
 	const uint8_t much[8000] = { 0x16, 3, 1, 0x3f, 0, 1, 0, 0x3e, 0xfc };
 	int fd[17];
 
-	(void)state;
 	give(&a, "a", "x");
 	start(&a, "a", auth_of(a.dir, "a", secret, NULL), NULL);
 	for (int k = 0; k < 17; k++)
@@ -438,12 +423,11 @@ static void test_unauthenticated_connections_are_limited(void **state)
 	stop_node(&a);
 }
 
-static void test_members_raise_the_limit_of_unauthenticated_connections(void **state)
+static void test_members_raise_the_limit_of_unauthenticated_connections(void **)
 {
 	enum { EXPECTED = 10, COUNT = 17 + EXPECTED };
 	int fd[COUNT];
 
-	(void)state;
 	give(&a, "a", "x");
 	start(&a, "a", auth_of(a.dir, "a", secret, NULL), NULL);
 	mk_sockets_expect(a.sockets, EXPECTED);
@@ -458,13 +442,12 @@ static void test_members_raise_the_limit_of_unauthenticated_connections(void **s
 }
 
 /* Otherwise a node that receives a large directory sends no heartbeats for seconds. */
-static void test_a_loop_iteration_reads_little_from_one_link(void **state)
+static void test_a_loop_iteration_reads_little_from_one_link(void **)
 {
 	static const char cells[16000];
 	static const struct mk_control c = { .type = MK_FRAME_SNAPSHOT, .cells = { cells, sizeof(cells) } };
 	mk_usec end = mk_now_usec() + DEADLINE;
 
-	(void)state;
 	give(&a, "a", "x");
 	give(&b, "b", "x");
 	start(&a, "a", auth_of(a.dir, "a", secret, NULL), NULL);
@@ -482,11 +465,10 @@ static void test_a_loop_iteration_reads_little_from_one_link(void **state)
 	stop_node(&b);
 }
 
-static void test_a_silent_connection_is_closed(void **state)
+static void test_a_silent_connection_is_closed(void **)
 {
 	int fd;
 
-	(void)state;
 	give(&a, "a", "x");
 	start(&a, "a", auth_of(a.dir, "a", secret, NULL), NULL);
 	fd = dial(&a);
@@ -496,9 +478,8 @@ static void test_a_silent_connection_is_closed(void **state)
 	stop_node(&a);
 }
 
-static const char *nobody_between(const char *address)
+static const char *nobody_between(const char *)
 {
-	(void)address;
 	return NULL;
 }
 static const char *reached;
@@ -535,11 +516,10 @@ static bool relays_to_b(void)
 	return is_connected;
 }
 
-static void test_a_node_relays_only_to_reachable_members(void **state)
+static void test_a_node_relays_only_to_reachable_members(void **)
 {
 	static const struct mk_relay_ops ops = { nobody_between, is_reached };
 
-	(void)state;
 	give(&a, "a", "x");
 	give(&b, "b", "x");
 	start(&a, "a", auth_of(a.dir, "a", secret, NULL), NULL);
@@ -553,15 +533,13 @@ static void test_a_node_relays_only_to_reachable_members(void **state)
 	stop_node(&b);
 }
 
-static int begin(void **state)
+static int begin(void **)
 {
-	(void)state;
 	return mkdtemp(root) != NULL ? 0 : -1;
 }
 
-static int finish(void **state)
+static int finish(void **)
 {
-	(void)state;
 	for (size_t k = 0; k < sizeof cas / sizeof *cas; k++)
 		mk_ca_pair_free(&cas[k].pair);
 	return nftw(root, remove_one, 8, FTW_DEPTH | FTW_PHYS);

@@ -164,9 +164,8 @@ int mk_tunnels_listen(struct mk_diag *d)
 	return r;
 }
 
-static void on_stop(struct mk_msg *m)
+static void on_stop(struct mk_msg *)
 {
-	(void)m;
 	all.is_stopping = true;
 }
 

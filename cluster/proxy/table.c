@@ -20,9 +20,8 @@ static _Thread_local struct mk_map ends;
 static _Thread_local uint32_t last_id;
 static _Thread_local struct mk_buf body;
 
-static bool id_eq(const struct mk_map_node *n, const void *key, size_t key_n)
+static bool id_eq(const struct mk_map_node *n, const void *key, size_t)
 {
-	(void)key_n;
 	return MK_CONTAINER(n, struct mk_proxy_end, node)->id == *(const uint32_t *)key;
 }
 
@@ -251,9 +250,8 @@ void mk_proxies_pack(struct mk_pack *p)
 	mk_map_each(&ends, pack_one, p);
 }
 
-static bool unmark(struct mk_map_node *n, void *arg)
+static bool unmark(struct mk_map_node *n, void *)
 {
-	(void)arg;
 	MK_CONTAINER(n, struct mk_proxy_end, node)->is_packed = false;
 	return true;
 }

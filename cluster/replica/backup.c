@@ -65,12 +65,11 @@ static bool is_swept(const struct sweep *s, const struct replica *r)
 }
 
 /* The key of the map is a struct mk_replica_change. A peer below 0 matches all peers and generations. */
-static bool matches(const struct mk_map_node *n, const void *change, size_t size)
+static bool matches(const struct mk_map_node *n, const void *change, size_t)
 {
 	const struct replica *r = MK_CONTAINER(n, struct replica, node);
 	const struct mk_replica_change *c = change;
 
-	(void)size;
 	return r->set == c->set && (c->peer < 0 || (r->peer == c->peer && r->generation == c->generation)) &&
 	       !is_swept(&own_store()->sweep, r) &&
 	       r->key_n == c->key.n && (r->key_n == 0 || memcmp(r->key, c->key.p, r->key_n) == 0) &&

@@ -108,9 +108,8 @@ void mk_replicas_withdraw(struct mk_replica *r)
 	mk_metric_bump(mk_replica_metrics.unreplicated, 1);
 }
 
-static void retry(struct mk_wtimer *t)
+static void retry(struct mk_wtimer *)
 {
-	(void)t;
 	mk_primary_recheck(MK_NODE_NONE);
 }
 
@@ -196,11 +195,10 @@ static void check_some(void)
 		mk_worker_at_turn_end(&here.task);
 }
 
-static void run_due(struct mk_task *t)
+static void run_due(struct mk_task *)
 {
 	struct mk_list due, *n;
 
-	(void)t;
 	check_some();
 	/* An item that changes during its write is due in the next iteration. */
 	mk_list_init(&due);

@@ -107,9 +107,8 @@ void mk_replica_request_resend(void)
 		send_op(MK_REPLICA_RESEND, k);
 }
 
-static void send_pause(struct mk_worker *w, void *arg)
+static void send_pause(struct mk_worker *w, void *)
 {
-	(void)arg;
 	for (int k = 0; w->index == 0 && k < MK_NODES_MAX; k++)
 		send_op(MK_REPLICA_PAUSE, k);
 }

@@ -63,9 +63,8 @@ static void announce(struct mk_wtimer *t)
 	mk_replica_request_resend();
 }
 
-static void announce_soon(struct mk_msg *m)
+static void announce_soon(struct mk_msg *)
 {
-	(void)m;
 	atomic_store(&announcement.is_posted, false);
 	if (!has_ended)
 		mk_wtimer_start(&announcement.timer, START_POLL_MS, announce);
@@ -112,9 +111,8 @@ static void instance_stops(struct mk_inst *i)
 	}
 }
 
-static void update_lag(void *arg)
+static void update_lag(void *)
 {
-	(void)arg;
 	mk_metric_set(mk_replica_metrics.lag, mk_confirm_lag());
 }
 

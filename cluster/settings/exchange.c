@@ -97,13 +97,12 @@ static void log_changes(const struct findings *before, const struct findings *no
 		mk_log(NULL, MK_NOTICE, "no setting differs any more", "compared_nodes=%zu", now->nodes);
 }
 
-static void compare(struct mk_job *j, void *store)
+static void compare(struct mk_job *j, void *)
 {
 	struct comparison *c = MK_CONTAINER(j, struct comparison, job);
 	struct findings *f = &c->found;
 	bool are_equal = true;
 
-	(void)store;
 	for (size_t k = 0; k < f->nodes; k++)
 		are_equal &= c->nodes[k].list == NULL;
 	for (size_t k = 0; k < f->nodes && !are_equal; k++)
@@ -156,11 +155,10 @@ static void take_reply(struct comparison *c, const struct mk_cluster_reply *r)
 	f->unknown = u;
 }
 
-static void on_replies(struct mk_inst *i, const struct mk_cluster_reply *replies, size_t n, void *data)
+static void on_replies(struct mk_inst *, const struct mk_cluster_reply *replies, size_t n, void *data)
 {
 	struct comparison *c = data;
 
-	(void)i;
 	c->job.run = compare;
 	c->found.arena = mk_arena_new();
 	c->nodes = mk_alloc((n + 1) * sizeof *c->nodes);
@@ -174,8 +172,8 @@ static void on_replies(struct mk_inst *i, const struct mk_cluster_reply *replies
 	pthread_mutex_unlock(&shared.lock);
 }
 
-static void on_changed(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
-	struct mk_cluster_question *q)
+static void on_changed(struct mk_inst *, const struct mk_cluster_msg *, struct mk_entity *,
+	struct mk_cluster_question *)
 {
 	char checksum[MK_DIGEST_CHARS];
 	const struct mk_cluster_msg request = { .size = sizeof request,
@@ -185,7 +183,6 @@ static void on_changed(struct mk_inst *i, const struct mk_cluster_msg *m, struct
 		.bytes = { checksum, sizeof checksum } };
 	struct comparison *c = NULL;
 
-	(void)i, (void)m, (void)e, (void)q;
 	pthread_mutex_lock(&shared.lock);
 	shared.is_due = shared.is_comparing;
 	if (!shared.is_comparing && shared.list != NULL) {
@@ -199,10 +196,9 @@ static void on_changed(struct mk_inst *i, const struct mk_cluster_msg *m, struct
 		mk_cluster_ask(NULL, &request, LIMIT_MS, on_replies, c);
 }
 
-static void on_request(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void on_request(struct mk_inst *, const struct mk_cluster_msg *m, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
-	(void)i, (void)e;
 	if (q == NULL)
 		return;
 	pthread_mutex_lock(&shared.lock);
@@ -217,9 +213,8 @@ static void on_request(struct mk_inst *i, const struct mk_cluster_msg *m, struct
 	pthread_mutex_unlock(&shared.lock);
 }
 
-static void on_node(struct mk_inst *i, enum mk_cluster_event what, int node)
+static void on_node(struct mk_inst *, enum mk_cluster_event what, int node)
 {
-	(void)i;
 	if (mk_worker_here() != 0 || what == MK_CLUSTER_MOVED)
 		return;
 	notify(MK_CLUSTER_HERE);

@@ -430,9 +430,8 @@ void mk_world_run(struct mk_world *w, mk_usec until)
 }
 
 /* The simulator has no authentication. */
-static bool env_names(struct mk_pipe *p, struct mk_str node)
+static bool env_names(struct mk_pipe *, struct mk_str)
 {
-	(void)p, (void)node;
 	return true;
 }
 

@@ -21,9 +21,8 @@ static uint64_t account(uint64_t k) { return k * UINT64_C(0x9e3779b97f4a7c15) & 
 
 static struct mk_counts counts = MK_COUNTS_INIT;
 
-static void test_accounts_do_not_share_a_count(void **state)
+static void test_accounts_do_not_share_a_count(void **)
 {
-	(void)state;
 	for (uint64_t k = 0; k < MILLION; k += 2)
 		mk_counts_increment(&counts, account(k));
 	mk_counts_increment(&counts, account(2));
@@ -48,12 +47,11 @@ static void *count_up_and_down(void *arg)
 	return NULL;
 }
 
-static void test_threads_count_the_same_account(void **state)
+static void test_threads_count_the_same_account(void **)
 {
 	bool was_right[] = { true, true };
 	pthread_t other;
 
-	(void)state;
 	assert_int_equal(pthread_create(&other, NULL, count_up_and_down, &was_right[0]), 0);
 	count_up_and_down(&was_right[1]);
 	pthread_join(other, NULL);
@@ -62,9 +60,8 @@ static void test_threads_count_the_same_account(void **state)
 		assert_false(mk_counts_has(&counts, account(k)));
 }
 
-static void test_activity_is_exact_and_expires(void **state)
+static void test_activity_is_exact_and_expires(void **)
 {
-	(void)state;
 	for (uint64_t k = 0; k < MILLION; k++)
 		mk_activity_record(account(k), k % 4 != 0);
 	assert_int_equal(mk_activity_count(), MILLION / 4);
@@ -76,11 +73,10 @@ static void test_activity_is_exact_and_expires(void **state)
 	assert_int_equal(mk_activity_count(), 0);
 }
 
-static void test_an_open_account_is_recorded_only_during_a_watch(void **state)
+static void test_an_open_account_is_recorded_only_during_a_watch(void **)
 {
 	const uint64_t a = account(1);
 
-	(void)state;
 	mk_activity_record(a, true);
 	assert_int_equal(mk_activity_watch(a), 0);
 	now += MK_ACTIVITY_USEC;

@@ -158,11 +158,10 @@ static int read_frame(const struct mk_buf *b, struct mk_control *out)
 	return mk_control_read(&f, out);
 }
 
-static void test_what_is_written_is_read_back(void **state)
+static void test_what_is_written_is_read_back(void **)
 {
 	static struct mk_control c, got;
 
-	(void)state;
 	for (uint64_t seed = 0; seed < SEEDS; seed++) {
 		struct mk_dice d = { seed };
 
@@ -184,11 +183,10 @@ static void test_what_is_written_is_read_back(void **state)
 	}
 }
 
-static void test_a_shorter_body_is_refused(void **state)
+static void test_a_shorter_body_is_refused(void **)
 {
 	static struct mk_control c, got;
 
-	(void)state;
 	for (size_t t = 0; t < TYPES; t++) {
 		struct mk_dice d = { t };
 		struct mk_buf b = { 0 };
@@ -205,12 +203,11 @@ static void test_a_shorter_body_is_refused(void **state)
 }
 
 /* With any byte changed, a frame is either refused or within the limits that mk_control_write asserts. */
-static void test_a_changed_byte_does_no_harm(void **state)
+static void test_a_changed_byte_does_no_harm(void **)
 {
 	static struct mk_control c, got, again;
 	unsigned refused = 0, taken = 0;
 
-	(void)state;
 	for (uint64_t seed = 0; seed < SEEDS; seed++) {
 		struct mk_dice d = { seed };
 		struct mk_buf b = { 0 }, b2 = { 0 };
@@ -241,13 +238,12 @@ static void test_a_changed_byte_does_no_harm(void **state)
 	assert_true(refused > 100 && taken > 100);
 }
 
-static void test_versions_and_types_that_are_not_known(void **state)
+static void test_versions_and_types_that_are_not_known(void **)
 {
 	static struct mk_control c, got;
 	struct mk_dice d = { 1 };
 	struct mk_buf b = { 0 };
 
-	(void)state;
 	fill(&d, MK_FRAME_HELLO, &c);
 	mk_control_write(&b, &c);
 	b.p[MK_FRAME_HEAD + 4]++;
@@ -266,11 +262,10 @@ static void test_versions_and_types_that_are_not_known(void **state)
 	mk_buf_free(&b);
 }
 
-static void test_names_are_plain(void **state)
+static void test_names_are_plain(void **)
 {
 	char longest[MK_NODE_NAME_MAX + 2] = { 0 };
 
-	(void)state;
 	memset(longest, 'a', MK_NODE_NAME_MAX);
 	assert_true(mk_node_name_is_valid(mk_strz(longest)));
 	longest[MK_NODE_NAME_MAX] = 'a';

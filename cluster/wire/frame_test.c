@@ -12,7 +12,7 @@
 
 #define BYTES(lit) MK_STR(lit)
 
-static void test_numbers_have_one_form(void **state)
+static void test_numbers_have_one_form(void **)
 {
 	static const struct { struct mk_str bytes; uint64_t v; bool is_good; } cases[] = {
 		{ BYTES("\0"), 0, true },
@@ -26,7 +26,6 @@ static void test_numbers_have_one_form(void **state)
 		{ BYTES("\x80\x80\x80\x80\x80\x80\x80\x80\x80\x80\x01"), 0, false },
 	};
 
-	(void)state;
 	for (size_t k = 0; k < sizeof(cases) / sizeof(*cases); k++) {
 		struct mk_fields f = mk_fields_of(cases[k].bytes);
 		struct mk_buf b = { 0 };
@@ -42,11 +41,10 @@ static void test_numbers_have_one_form(void **state)
 	}
 }
 
-static void test_a_reader_stays_bad_after_a_mistake(void **state)
+static void test_a_reader_stays_bad_after_a_mistake(void **)
 {
 	struct mk_fields f = mk_fields_of(BYTES("\x05" "abc"));
 
-	(void)state;
 	assert_int_equal(mk_field_str(&f, 8).n, 0);            /* five are promised */
 	assert_int_equal(mk_field_int(&f, 255), 0);
 	assert_int_equal(mk_field_u64(&f), 0);
@@ -57,11 +55,10 @@ static void test_a_reader_stays_bad_after_a_mistake(void **state)
 	assert_int_equal(mk_fields_end(&f), -MK_EINVAL);
 }
 
-static void test_fields_of_newer_nodes_are_skipped(void **state)
+static void test_fields_of_newer_nodes_are_skipped(void **)
 {
 	struct mk_fields f = mk_fields_of(BYTES("\x07" "\x01\x02hi" "\x90\x01\0"));
 
-	(void)state;
 	assert_int_equal(mk_field_int(&f, 7), 7);
 	assert_int_equal(mk_fields_end(&f), 0);
 
@@ -70,12 +67,11 @@ static void test_fields_of_newer_nodes_are_skipped(void **state)
 	assert_int_equal(mk_fields_end(&f), -MK_EINVAL);
 }
 
-static void test_a_field_that_older_nodes_do_not_send(void **state)
+static void test_a_field_that_older_nodes_do_not_send(void **)
 {
 	struct mk_buf b = { 0 };
 	struct mk_fields f = mk_fields_of(BYTES(""));
 
-	(void)state;
 	assert_int_equal(mk_field_tagged(&f, 1), 0);
 	assert_int_equal(mk_fields_end(&f), 0);
 
@@ -93,7 +89,7 @@ static void test_a_field_that_older_nodes_do_not_send(void **state)
 	assert_int_equal(mk_fields_end(&f), -MK_EINVAL);
 }
 
-static void test_the_header_layout_is_fixed(void **state)
+static void test_the_header_layout_is_fixed(void **)
 {
 	static const struct mk_str bytes = BYTES("\x03\0\0\0" "\x05" "\x01" "\x02\x01"
 		"\x08\x07\x06\x05\x04\x03\x02\x01" "abc");
@@ -102,7 +98,6 @@ static void test_the_header_layout_is_fixed(void **state)
 	struct mk_buf b = { 0 };
 	size_t at;
 
-	(void)state;
 	at = mk_frame_begin(&b, &f);
 	MK_BUF_LIT(&b, "abc");
 	mk_frame_end(&b, at);
@@ -122,7 +117,7 @@ static void test_the_header_layout_is_fixed(void **state)
 	mk_buf_free(&b);
 }
 
-static void test_a_delta_restores_the_bytes(void **state)
+static void test_a_delta_restores_the_bytes(void **)
 {
 	static const struct mk_str texts[] = { BYTES(""), BYTES("a"), BYTES("aaaa"), BYTES("aaaaaaaa"),
 		BYTES("1 to ann: hello"), BYTES("2 to bob: hello"), BYTES("3 to carol: hello"),
@@ -130,7 +125,6 @@ static void test_a_delta_restores_the_bytes(void **state)
 	const size_t n = sizeof texts / sizeof texts[0];
 	struct mk_buf b = { 0 }, out = { 0 };
 
-	(void)state;
 	for (size_t k = 0; k < n * n; k++) {
 		const struct mk_str before = texts[k / n], now = texts[k % n];
 
@@ -147,13 +141,12 @@ static void test_a_delta_restores_the_bytes(void **state)
 	mk_buf_free(&out);
 }
 
-static void test_a_delta_stays_within_its_lengths(void **state)
+static void test_a_delta_stays_within_its_lengths(void **)
 {
 	static const struct mk_str bad[] = { BYTES("\0\4"), BYTES("\4\0\4\0"), BYTES("\2\2\2\0"),
 		BYTES("\2\0\1\2xy"), BYTES("\5\0\0\4wxyz\1\0") };
 	struct mk_buf out = { 0 };
 
-	(void)state;
 	for (size_t k = 0; k < sizeof bad / sizeof bad[0]; k++) {
 		struct mk_fields f = mk_fields_of(bad[k]);
 

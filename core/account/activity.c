@@ -175,11 +175,10 @@ static int write_batch(struct mk_store *st)
 	return (int)n;
 }
 
-static void write_queue(struct mk_job *j, void *st)
+static void write_queue(struct mk_job *, void *st)
 {
 	int n;
 
-	(void)j;
 	do
 		n = write_batch(st);
 	while (n == MK_ACTIVITY_BATCH);
@@ -198,15 +197,13 @@ static void start_timer(void)
 	pthread_mutex_unlock(&lock);
 }
 
-static void on_written(struct mk_job *j)
+static void on_written(struct mk_job *)
 {
-	(void)j;
 	start_timer();
 }
 
-static void on_scheduled(struct mk_msg *m)
+static void on_scheduled(struct mk_msg *)
 {
-	(void)m;
 	start_timer();
 }
 
@@ -365,18 +362,16 @@ static void set_running(bool runs)
 	pthread_mutex_unlock(&lock);
 }
 
-static void start(struct mk_worker *w, void *arg)
+static void start(struct mk_worker *w, void *)
 {
-	(void)arg;
 	if (w->index != 0)
 		return;
 	set_running(true);
 	mk_activity_survey_start();
 }
 
-static void hurry(struct mk_worker *w, void *arg)
+static void hurry(struct mk_worker *w, void *)
 {
-	(void)arg;
 	if (w->index != 0)
 		return;
 	mk_activity_survey_interrupt();

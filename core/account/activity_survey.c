@@ -60,9 +60,8 @@ static bool add_if_online(struct mk_entity *e, void *uses)
 	return true;
 }
 
-static void add_online(struct mk_worker *w, void *uses)
+static void add_online(struct mk_worker *, void *uses)
 {
-	(void)w;
 	mk_entities_slice(mk_call_cursor(), add_if_online, uses);
 }
 
@@ -101,9 +100,8 @@ static void record_unknown(struct mk_store *st)
 	next_listing = mk_now_usec() + (listed == 0 && stored == 0 ? WEEK_USEC : WEEK_USEC / 7);
 }
 
-static void run(struct mk_job *j, void *st)
+static void run(struct mk_job *, void *st)
 {
-	(void)j;
 	record_unknown(st);
 	record_sessions(st);
 	mk_store_job_end(st);
@@ -111,19 +109,17 @@ static void run(struct mk_job *j, void *st)
 
 static void submit(struct mk_wtimer *t);
 
-static void done(struct mk_job *j)
+static void done(struct mk_job *)
 {
-	(void)j;
 	mk_activity_flush();
 	if (!is_stopped)
 		mk_wtimer_start(&timer, PERIOD_MS, submit);
 }
 
-static void submit(struct mk_wtimer *t)
+static void submit(struct mk_wtimer *)
 {
 	static struct mk_job job;
 
-	(void)t;
 	gives_up = false;
 	job = (struct mk_job){ .run = run, .done = done };
 	mk_pool_submit(mk_store_pool(NULL), &job);

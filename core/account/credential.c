@@ -162,14 +162,13 @@ bool mk_login_token_is_confined(const struct mk_jid *user, struct mk_str secret)
 
 struct ending { struct mk_store *st; const struct mk_jid *user; int64_t id; bool has_failed; };
 
-static bool delete_grants(struct mk_inst *i, const void *fns, void *arg)
+static bool delete_grants(struct mk_inst *, const void *fns, void *arg)
 {
 	const struct mk_credential_grants *g = fns;
 	struct ending *e = arg;
 	const struct mk_value owner[] = { mk_text(mk_jid_domain(e->user)), mk_text(mk_jid_local(e->user)) };
 	struct mk_cursor c = { .table = g->table, .partition = owner, .must_finish = true };
 
-	(void)i;
 	MK_EACH_ROW(row, e->st, &c)
 		if (row->v[g->column].type == MK_INT && row->v[g->column].as.i == e->id)
 			e->has_failed |= mk_delete(e->st, g->table, row->v) > MK_STORE_NOTFOUND;

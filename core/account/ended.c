@@ -123,9 +123,8 @@ static bool end_of_domain(struct mk_entity *e, void *arg)
 	return true;
 }
 
-static void end_domain_on_worker(struct mk_worker *w, void *ended)
+static void end_domain_on_worker(struct mk_worker *, void *ended)
 {
-	(void)w;
 	mk_entities_slice(mk_call_cursor(), end_of_domain, ended);
 }
 

@@ -191,9 +191,8 @@ static int catch_up(enum step last)
 	return r;
 }
 
-static int in_background(struct mk_inst *i, struct mk_store *st, const char *key)
+static int in_background(struct mk_inst *, struct mk_store *, const char *)
 {
-	(void)i, (void)st, (void)key;
 	return catch_up(STEP_COLUMNS);
 }
 
@@ -223,9 +222,8 @@ int mk_missed_before_plugins(struct mk_diag *d)
 	return 0;
 }
 
-static void on_invalidation(struct mk_inst *i, struct mk_str key)
+static void on_invalidation(struct mk_inst *, struct mk_str)
 {
-	(void)i, (void)key;
 	changes++;
 	if (mk_self->index == 0)
 		mk_table_cache_refresh(pending, NULL, MK_STR_NONE);

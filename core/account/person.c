@@ -134,11 +134,10 @@ struct missing {
 	uint64_t n;
 };
 
-static void count_missing(void *missing, const struct mk_jid *user, int64_t since_ms, const char *reason)
+static void count_missing(void *missing, const struct mk_jid *user, int64_t, const char *reason)
 {
 	struct missing *m = missing;
 
-	(void)since_ms;
 	if (mk_str_eq(mk_jid_domain(user), m->domain) && mk_standing_of_reason(reason) == MK_STANDING_MISSING)
 		m->n++;
 }

@@ -227,11 +227,10 @@ int mk_people_follow(struct mk_store *st, struct mk_str domain, enum mk_round_mo
 	return r;
 }
 
-static int follow_domain(void *arg, struct mk_store *st, struct mk_str domain)
+static int follow_domain(void *, struct mk_store *st, struct mk_str domain)
 {
 	const struct mk_inst *i = mk_outside_source(mk_dispatch_of_domain(domain));
 
-	(void)arg;
 	if (i != NULL && (mk_cluster == NULL || mk_cluster->runs_shared_timers(i)))
 		mk_people_follow(st, domain, MK_ROUND_CAREFUL);
 	return 0;
@@ -246,9 +245,8 @@ static bool add_if_online(struct mk_entity *e, void *accounts)
 	return true;
 }
 
-static void add_online(struct mk_worker *w, void *accounts)
+static void add_online(struct mk_worker *, void *accounts)
 {
-	(void)w;
 	mk_entities_slice(mk_call_cursor(), add_if_online, accounts);
 }
 
@@ -317,9 +315,8 @@ static bool must_end(const void *arg)
 	return is_stopped || mk_inst_is_overdue(arg);
 }
 
-static void run(struct mk_job *j, void *st)
+static void run(struct mk_job *, void *st)
 {
-	(void)j;
 	mk_people_may_wait = true;
 	mk_cancel = (struct mk_cancel){ must_end, NULL };
 	mk_store_each_domain(st, &mk_person_table, follow_domain, NULL);
@@ -330,25 +327,22 @@ static void run(struct mk_job *j, void *st)
 
 static void submit(struct mk_wtimer *t);
 
-static void done(struct mk_job *j)
+static void done(struct mk_job *)
 {
-	(void)j;
 	if (!is_stopped)
 		mk_wtimer_start(&timer, PERIOD_MS, submit);
 }
 
-static void submit(struct mk_wtimer *t)
+static void submit(struct mk_wtimer *)
 {
 	static struct mk_job job;
 
-	(void)t;
 	job = (struct mk_job){ .run = run, .done = done };
 	mk_pool_submit(pool, &job);
 }
 
-static void set_timer(struct mk_worker *w, void *arg)
+static void set_timer(struct mk_worker *w, void *)
 {
-	(void)arg;
 	if (w->index == 0 && is_stopped)
 		mk_wtimer_stop(&timer);
 	else if (w->index == 0)

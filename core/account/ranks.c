@@ -87,12 +87,11 @@ int mk_ranks_load(struct mk_store *st)
 	return mk_table_cache_load(&spec, &lists, st) < 0 ? -MK_EAGAIN : 0;
 }
 
-static void on_message(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void on_message(struct mk_inst *, const struct mk_cluster_msg *m, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
 	size_t n = m->bytes.n != 0 ? strnlen(m->bytes.p, m->bytes.n) : 0;
 
-	(void)i, (void)e;
 	if (q != NULL)
 		mk_cluster_answer(&q, 0, MK_STR_NONE);
 	if (n < m->bytes.n)

@@ -59,13 +59,12 @@ static int scan_change(void *scan, struct mk_store *st, const struct mk_row *row
 		(enum mk_record_change)row->v[C_CHANGE].as.i, row->v[C_GENERATION].as.i);
 }
 
-static int scan_removal(void *scan, struct mk_store *st, const struct mk_row *row)
+static int scan_removal(void *scan, struct mk_store *, const struct mk_row *row)
 {
 	struct mk_name_hash name;
 	uint8_t hash[32];
 	int64_t removed;
 
-	(void)st;
 	if (!mk_removal_parse(row, hash, &removed))
 		return 0;                      /* no address has this key               */
 	memcpy(name.bytes, hash, sizeof name.bytes);
@@ -73,13 +72,12 @@ static int scan_removal(void *scan, struct mk_store *st, const struct mk_row *ro
 }
 
 /* The record is read again at its next use. */
-static int forget_key(struct mk_inst *i, struct mk_store *st, const char *key)
+static int forget_key(struct mk_inst *, struct mk_store *, const char *key)
 {
 	struct mk_name_hash name = mk_name_hash(mk_strz(key + (*key == '@')));
 	bool is_one = strchr(key, '@') != NULL;
 	uint8_t hash[32];
 
-	(void)i, (void)st;
 	if (strncmp(key, "*/", 2) == 0) {
 		const struct mk_value v[] = { mk_textz("*"), mk_textz(key + 2), mk_int(0) };
 

@@ -53,11 +53,10 @@ static struct mk_name_hash numbered(uint32_t k)
 	return name;
 }
 
-static void test_only_a_whole_scan_answers_for_missing_names(void **state)
+static void test_only_a_whole_scan_answers_for_missing_names(void **)
 {
 	struct mk_record_scan scan = scan_with_ann();
 
-	(void)state;
 	mk_record_scan_end(&scan, -MK_EIO);
 	assert_int_equal(reset_of(BOB), UNKNOWN);
 	scan = scan_with_ann();
@@ -66,11 +65,10 @@ static void test_only_a_whole_scan_answers_for_missing_names(void **state)
 	assert_int_equal(reset_of(BOB), 0);
 }
 
-static void test_a_change_during_a_scan_or_a_read_wins(void **state)
+static void test_a_change_during_a_scan_or_a_read_wins(void **)
 {
 	struct mk_record_scan scan = scan_with_ann();
 
-	(void)state;
 	forget_ann();
 	mk_record_scan_end(&scan, 0);
 	assert_int_equal(reset_of(ANN), UNKNOWN);
@@ -86,12 +84,11 @@ static void test_a_change_during_a_scan_or_a_read_wins(void **state)
 	assert_int_equal(reset_of(ANN), UNKNOWN);
 }
 
-static void test_an_evicted_record_is_read_again(void **state)
+static void test_an_evicted_record_is_read_again(void **)
 {
 	struct mk_record_scan scan = scan_with_ann();
 	int r = 0;
 
-	(void)state;
 	mk_record_scan_end(&scan, 0);
 	assert_int_equal(reset_of(ANN), 7);
 	for (uint32_t k = 0; k < MK_RECORDS_MAX; k++)

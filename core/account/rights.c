@@ -81,9 +81,8 @@ bool mk_rights_affects(const struct mk_rights_change *c, const struct mk_jid *j)
 
 /* ---- this node ------------------------------------------------------------------------------- */
 
-static void on_worker(struct mk_worker *w, void *change)
+static void on_worker(struct mk_worker *, void *change)
 {
-	(void)w;
 	call_watchers(NULL, change);
 	mk_credentials_recheck(((const struct mk_rights_change *)change)->who);
 }
@@ -125,13 +124,12 @@ void mk_rights_check_all(void) { post_to_workers(NULL, MK_CHANGE_OTHER); }
 
 /* ---- other nodes ----------------------------------------------------------------------------- */
 
-static void on_message(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void on_message(struct mk_inst *, const struct mk_cluster_msg *m, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
 	struct mk_jid *who = NULL;
 	uint8_t reason = MK_CHANGE_OTHER;
 
-	(void)i, (void)e;
 	if (q != NULL)
 		mk_cluster_answer(&q, 0, MK_STR_NONE);
 	/* Without a usable address, all rights are checked. */

@@ -104,9 +104,8 @@ static const char *refusal(const struct mk_self_service_request *r, enum mk_self
 	return why != NULL ? why : refusal_of_stopped(r, way);
 }
 
-static bool note_found(struct mk_inst *giver, const void *fns, void *is_found)
+static bool note_found(struct mk_inst *, const void *, void *is_found)
 {
-	(void)giver, (void)fns;
 	*(bool *)is_found = true;
 	return false;
 }

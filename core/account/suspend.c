@@ -67,9 +67,8 @@ void mk_suspended_add(const struct mk_jid *user, int64_t since_ms, struct mk_str
 
 void mk_suspended_forget(const struct mk_jid *user) { mk_table_cache_put(all, mk_jid_bare(user), NULL); }
 
-static void note_found(void *is_found, const struct mk_value *row)
+static void note_found(void *is_found, const struct mk_value *)
 {
-	(void)row;
 	*(bool *)is_found = true;
 }
 

@@ -51,7 +51,7 @@ static int read_file(int fd)
 	return r == MK_PIECE_END ? 0 : r;
 }
 
-static void test_pieces_come_back(void **state)
+static void test_pieces_come_back(void **)
 {
 	int fd = make_file();
 	struct mk_backup_in in;
@@ -60,7 +60,6 @@ static void test_pieces_come_back(void **state)
 	uint32_t small;
 	uint64_t large;
 
-	(void)state;
 	assert_int_equal(mk_backup_open(&in, fd, &d), 0);
 	assert_int_equal(mk_backup_next(&in, &d), MK_PIECE_HEAD);
 	assert_int_equal(mk_backup_next(&in, &d), MK_PIECE_ROWS);
@@ -74,12 +73,11 @@ static void test_pieces_come_back(void **state)
 	close(fd);
 }
 
-static void test_any_changed_byte_is_found(void **state)
+static void test_any_changed_byte_is_found(void **)
 {
 	int fd = make_file();
 	off_t n = lseek(fd, 0, SEEK_END);
 
-	(void)state;
 	for (off_t at = 0; at < n; at++) {
 		char was, is;
 		if (at >= 12 && at < 16)
@@ -94,11 +92,10 @@ static void test_any_changed_byte_is_found(void **state)
 	close(fd);
 }
 
-static void test_a_file_that_was_cut_off_is_found(void **state)
+static void test_a_file_that_was_cut_off_is_found(void **)
 {
 	int fd = make_file();
 
-	(void)state;
 	for (off_t n = lseek(fd, 0, SEEK_END) - 1; n >= 0; n--) {
 		assert_int_equal(ftruncate(fd, n), 0);
 		assert_int_equal(read_file(fd), -MK_EINVAL);

@@ -75,12 +75,11 @@ static char *path_of(const char *dir, const char *name)
 
 struct copying { struct mk_backup_out *o; uint64_t *stanzas; struct mk_buf records; };
 
-static void put_record(void *arg, uint32_t offset, uint8_t mark, const struct mk_record_data *r)
+static void put_record(void *arg, uint32_t, uint8_t mark, const struct mk_record_data *r)
 {
 	struct copying *c = arg;
 	struct mk_buf *b = &c->records, *progress = &c->o->piece;
 
-	(void)offset;
 	if (r == NULL)
 		return;
 	mk_put_u64(b, (uint64_t)r->uid);

@@ -12,12 +12,11 @@ static mk_usec now = 1000000000;
 mk_usec __wrap_mk_now_usec(void);
 mk_usec __wrap_mk_now_usec(void) { return now; }
 
-static void test_delays_double_up_to_the_limit(void **state)
+static void test_delays_double_up_to_the_limit(void **)
 {
 	static const int64_t delays[] = { 100, 200, 400, 800, 1000, 1000 };
 	int64_t last = 0;
 
-	(void)state;
 	for (unsigned k = 0; k < sizeof delays / sizeof *delays; k++) {
 		assert_int_equal(mk_backoff(100, 1000, k), delays[k]);
 		last = mk_backoff_next(100, 1000, last);
@@ -28,19 +27,17 @@ static void test_delays_double_up_to_the_limit(void **state)
 	assert_int_equal(mk_backoff_next(100, 1000, 10), 100);
 }
 
-static void test_delays_do_not_overflow(void **state)
+static void test_delays_do_not_overflow(void **)
 {
-	(void)state;
 	assert_int_equal(mk_backoff(1000, 60000, UINT32_MAX), 60000);
 	assert_int_equal(mk_backoff(3, INT64_MAX, 62), INT64_MAX);
 	assert_int_equal(mk_backoff_next(1, INT64_MAX, INT64_MAX), INT64_MAX);
 }
 
-static void test_jitter_covers_the_upper_half(void **state)
+static void test_jitter_covers_the_upper_half(void **)
 {
 	unsigned seen = 0;
 
-	(void)state;
 	for (int k = 0; k < 1000; k++)
 		seen |= 1u << mk_jitter(6);
 	assert_int_equal(seen, 1u << 3 | 1u << 4 | 1u << 5 | 1u << 6);
@@ -48,13 +45,12 @@ static void test_jitter_covers_the_upper_half(void **state)
 	assert_int_equal(mk_jitter(1), 1);
 }
 
-static void test_one_probe_at_a_time_passes_an_open_breaker(void **state)
+static void test_one_probe_at_a_time_passes_an_open_breaker(void **)
 {
 	static const int64_t waits_ms[] = { 1000, 2000, 4000, 8000, 10000, 10000 };
 	struct mk_breaker *b = mk_breaker_new(1000, 10000);
 	mk_usec started, other;
 
-	(void)state;
 	assert_true(mk_breaker_allow(b, 5000, &started));
 	assert_true(mk_breaker_failed(b, started));
 	for (size_t k = 0; k < sizeof waits_ms / sizeof *waits_ms; k++) {
@@ -79,12 +75,11 @@ static void test_one_probe_at_a_time_passes_an_open_breaker(void **state)
 	assert_null(b);
 }
 
-static void test_results_from_before_a_failure_change_nothing(void **state)
+static void test_results_from_before_a_failure_change_nothing(void **)
 {
 	struct mk_breaker *b = mk_breaker_new(1000, 10000);
 	mk_usec started, slow;
 
-	(void)state;
 	assert_true(mk_breaker_allow(b, 5000, &slow));
 	assert_true(mk_breaker_allow(b, 5000, &started));
 	now += 10;
@@ -100,11 +95,10 @@ static void test_results_from_before_a_failure_change_nothing(void **state)
 	mk_breaker_free(&b);
 }
 
-static void test_one_log_line_in_ten_seconds(void **state)
+static void test_one_log_line_in_ten_seconds(void **)
 {
 	struct mk_breaker *b = mk_breaker_new(1000, 10000);
 
-	(void)state;
 	assert_true(mk_breaker_may_log(b));
 	assert_false(mk_breaker_may_log(b));
 	now += 10000000;

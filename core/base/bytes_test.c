@@ -11,11 +11,10 @@
 
 #define LONGEST 40
 
-static void test_each_byte_counts(void **state)
+static void test_each_byte_counts(void **)
 {
 	char a[LONGEST + 1], b[LONGEST + 1];
 
-	(void)state;
 	memset(a, 1, sizeof a);
 	for (size_t n = 0; n <= LONGEST; n++)
 		for (size_t at = 0; at <= n; at++)

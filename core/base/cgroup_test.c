@@ -33,9 +33,8 @@ static int64_t quota(const char *membership)
 	return mk_cgroup_cpus("membership", folder);
 }
 
-static void test_v2_takes_the_lowest_quota_of_all_ancestors(void **state)
+static void test_v2_takes_the_lowest_quota_of_all_ancestors(void **)
 {
-	(void)state;
 	assert_int_equal(mkdir("pod", 0700), 0);
 	assert_int_equal(mkdir("pod/server", 0700), 0);
 	put("pod/server/cpu.max", "max 100000\n");
@@ -54,9 +53,8 @@ static int64_t memory(const char *membership)
 	return mk_cgroup_memory("membership", folder);
 }
 
-static void test_memory_is_the_lowest_limit_of_all_ancestors(void **state)
+static void test_memory_is_the_lowest_limit_of_all_ancestors(void **)
 {
-	(void)state;
 	assert_int_equal(mkdir("slice", 0700), 0);
 	assert_int_equal(mkdir("slice/unit", 0700), 0);
 	put("slice/unit/memory.max", "max\n");
@@ -72,9 +70,8 @@ static void test_memory_is_the_lowest_limit_of_all_ancestors(void **state)
 	assert_int_equal(memory("4:memory:/unit\n0::/\n"), 7000);
 }
 
-static void test_v1_finds_a_group_that_is_mounted_as_the_root(void **state)
+static void test_v1_finds_a_group_that_is_mounted_as_the_root(void **)
 {
-	(void)state;
 	assert_int_equal(mkdir("cpu", 0700), 0);
 	put("cpu/cpu.cfs_period_us", "100000\n");
 	put("cpu/cpu.cfs_quota_us", "-1\n");
@@ -94,9 +91,8 @@ static void assert_use(const char *membership, int64_t process_bytes, int64_t bu
 	assert_int_equal(use.buffer_bytes, buffer_bytes);
 }
 
-static void test_v2_tells_the_use_of_the_group_with_the_lowest_limit(void **state)
+static void test_v2_tells_the_use_of_the_group_with_the_lowest_limit(void **)
 {
-	(void)state;
 	assert_int_equal(mkdir("outer", 0700), 0);
 	assert_int_equal(mkdir("outer/inner", 0700), 0);
 	put("outer/memory.stat", "anon 5000000000\nfile 900\nsock 70\nshmem 3\nanon_thp 40\nmalformed\n");
@@ -109,9 +105,8 @@ static void test_v2_tells_the_use_of_the_group_with_the_lowest_limit(void **stat
 	assert_use("0::/outer/inner\n", 100, 7);
 }
 
-static void test_v1_tells_the_use_including_the_groups_below(void **state)
+static void test_v1_tells_the_use_including_the_groups_below(void **)
 {
-	(void)state;
 	mkdir("memory", 0700);
 	put("memory/memory.limit_in_bytes", "7000\n");
 	put("memory/memory.stat", "rss 10\nshmem 1\ntotal_cache 900\ntotal_rss 500\ntotal_shmem 3\n");
@@ -137,9 +132,8 @@ static enum mk_memory_pressure pressure_with(const char *stat)
 	return mk_memory_pressure();
 }
 
-static void test_the_use_counts_only_while_the_limit_is_the_groups(void **state)
+static void test_the_use_counts_only_while_the_limit_is_the_groups(void **)
 {
-	(void)state;
 	enter_group("200000000\n");
 	mk_memory_count_unsent(20000000);
 	assert_int_equal(pressure_with("anon 100000000\nfile 99000000\nsock 0\n"), MK_MEMORY_AMPLE);
@@ -154,9 +148,8 @@ static void test_the_use_counts_only_while_the_limit_is_the_groups(void **state)
 	mk_memory_count_unsent(-20000000);
 }
 
-static void test_a_small_server_is_full_while_8_mb_are_left(void **state)
+static void test_a_small_server_is_full_while_8_mb_are_left(void **)
 {
-	(void)state;
 	enter_group("50000000\n");
 	assert_int_equal(pressure_with("anon 42500000\n"), MK_MEMORY_FULL);
 }
@@ -168,9 +161,8 @@ static int64_t limit_with(const char *max)
 	return mk_memory_limit();
 }
 
-static void test_the_limit_follows_the_groups(void **state)
+static void test_the_limit_follows_the_groups(void **)
 {
-	(void)state;
 	enter_group("max\n");
 	int64_t of_machine = mk_memory_limit();
 
@@ -182,17 +174,15 @@ static void test_the_limit_follows_the_groups(void **state)
 	assert_int_equal(limit_with("100000000\n"), 300000000);
 }
 
-static void test_the_limit_stays_while_files_cannot_be_opened(void **state)
+static void test_the_limit_stays_while_files_cannot_be_opened(void **)
 {
-	(void)state;
 	enter_group("200000000\n");
 	assert_int_equal(remove("membership"), 0);
 	assert_int_equal(limit_with("200000000\n"), 200000000);
 }
 
-static int remove_entry(const char *path, const struct stat *st, int type, struct FTW *walk)
+static int remove_entry(const char *path, const struct stat *, int, struct FTW *)
 {
-	(void)st, (void)type, (void)walk;
 	return remove(path);
 }
 

@@ -185,11 +185,10 @@ static void notify_and_end(int number, const siginfo_t *info, const char *plugin
 }
 
 /* A sanitizer leaves abort() to us, but would object to a scan of the stack. */
-static void on_abort(int number, siginfo_t *info, void *context)
+static void on_abort(int number, siginfo_t *info, void *)
 {
 	const bool is_machine = is_fault_of_machine(number, info);
 
-	(void)context;
 	notify_and_end(number, info, who_aborted(), is_machine);
 }
 

@@ -49,7 +49,7 @@ static void assert_read(reader *fn, struct mk_str saved, struct mk_str want)
 	free(text);
 }
 
-static void test_what_each_reader_takes(void **state)
+static void test_what_each_reader_takes(void **)
 {
 	static const struct { struct mk_str saved; size_t mark; bool is_secret, is_text; } files[] = {
 		{ SAVED(""), 0, true, true },
@@ -68,7 +68,6 @@ static void test_what_each_reader_takes(void **state)
 		{ SAVED("\0a\0b"), 0, false, false },
 	};
 
-	(void)state;
 	for (size_t i = 0; i < sizeof files / sizeof *files; i++) {
 		const struct mk_str saved = files[i].saved, refused = { NULL, 0 };
 		const struct mk_str rest = { saved.p + files[i].mark, saved.n - files[i].mark };
@@ -79,13 +78,12 @@ static void test_what_each_reader_takes(void **state)
 	}
 }
 
-static void test_size_is_bounded(void **state)
+static void test_size_is_bounded(void **)
 {
 	enum { N = 60000 };            /* fits into a pipe                      */
 	char *bytes = mk_alloc(N), *text;
 	size_t n;
 
-	(void)state;
 	memset(bytes, 'x', N);
 	text = read_by(mk_file_text, bytes, N, N, &n);
 	assert_non_null(text);

@@ -65,11 +65,10 @@ static bool handle(uintptr_t at)
 	return done;
 }
 
-static void on_bus_error(int sig, siginfo_t *info, void *context)
+static void on_bus_error(int sig, siginfo_t *info, void *)
 {
 	int error = errno;
 
-	(void)context;
 	if (handle((uintptr_t)info->si_addr)) {
 		errno = error;
 		return;

@@ -23,12 +23,11 @@ static const char *spelled(struct mk_list *l)
 	return text;
 }
 
-static void test_elements_keep_their_order(void **state)
+static void test_elements_keep_their_order(void **)
 {
 	struct letter a = { .c = 'a' }, b = { .c = 'b' }, c = { .c = 'c' }, d = { .c = 'd' };
 	struct mk_list l, other;
 
-	(void)state;
 	mk_list_init(&l);
 	mk_list_init(&other);
 	assert_null(mk_list_pop(&l));
@@ -44,12 +43,11 @@ static void test_elements_keep_their_order(void **state)
 	assert_string_equal(spelled(&l), "bcd");
 }
 
-static void test_removal_is_safe_in_a_loop_and_twice(void **state)
+static void test_removal_is_safe_in_a_loop_and_twice(void **)
 {
 	struct letter a = { .c = 'a' }, b = { .c = 'b' };
 	struct mk_list l;
 
-	(void)state;
 	mk_list_init(&l);
 	mk_list_remove(&a.node);
 	mk_list_push(&l, &a.node);

@@ -9,11 +9,10 @@
 
 #include <meerkat/rate.h>
 
-static void test_counts_in_windows(void **state)
+static void test_counts_in_windows(void **)
 {
 	struct mk_rate *l = mk_rate_new();
 
-	(void)state;
 	for (int i = 0; i < 3; i++)
 		assert_true(mk_rate_take(l, "a", 3, 1000, 5000 + i));
 	assert_false(mk_rate_take(l, "a", 3, 1000, 5500));
@@ -24,12 +23,11 @@ static void test_counts_in_windows(void **state)
 	assert_null(l);
 }
 
-static void test_a_backlog_counts_when_it_was_written(void **state)
+static void test_a_backlog_counts_when_it_was_written(void **)
 {
 	struct mk_rate *l = mk_rate_new();
 	const int64_t minute = 60000, now = mk_wall_ms();
 
-	(void)state;
 	/* Two in each minute of the last hour, with current ones between them. */
 	for (int64_t k = 0; k < 100; k++) {
 		assert_true(mk_rate_take_written(l, "a", 2, minute, now - 60 * minute + k * 31000));
@@ -42,9 +40,8 @@ static void test_a_backlog_counts_when_it_was_written(void **state)
 	mk_rate_free(&l);
 }
 
-static void test_keys_are_counted_apart(void **state)
+static void test_keys_are_counted_apart(void **)
 {
-	(void)state;
 	/* So many, that some share a bucket with "a". */
 	for (int i = 0; i < 20000; i++) {
 		struct mk_rate *l = mk_rate_new();
@@ -59,21 +56,19 @@ static void test_keys_are_counted_apart(void **state)
 	}
 }
 
-static void test_zero_is_no_limit(void **state)
+static void test_zero_is_no_limit(void **)
 {
 	struct mk_rate *l = mk_rate_new();
 
-	(void)state;
 	for (int i = 0; i < 1000; i++)
 		assert_true(mk_rate_take(l, "a", 0, 1000, 0));
 	mk_rate_free(&l);
 }
 
-static void test_a_lower_limit_counts_at_once(void **state)
+static void test_a_lower_limit_counts_at_once(void **)
 {
 	struct mk_rate *l = mk_rate_new();
 
-	(void)state;
 	assert_true(mk_rate_take(l, "a", 5, 1000, 0));
 	assert_true(mk_rate_take(l, "a", 5, 1000, 0));
 	assert_false(mk_rate_take(l, "a", 1, 1000, 0));
@@ -81,12 +76,11 @@ static void test_a_lower_limit_counts_at_once(void **state)
 }
 
 /* The table grows, so a busy server does not forget a sender that is over its limit. */
-static void test_many_keys_are_all_remembered(void **state)
+static void test_many_keys_are_all_remembered(void **)
 {
 	struct mk_rate *l = mk_rate_new();
 	char key[32];
 
-	(void)state;
 	for (int i = 0; i < 2 * 20000; i++) {
 		snprintf(key, sizeof key, "key%d", i % 20000);
 		assert_int_equal(mk_rate_take(l, key, 1, 1000000, i), i < 20000);
@@ -94,12 +88,11 @@ static void test_many_keys_are_all_remembered(void **state)
 	mk_rate_free(&l);
 }
 
-static void test_many_keys_take_the_oldest_places(void **state)
+static void test_many_keys_take_the_oldest_places(void **)
 {
 	struct mk_rate *l = mk_rate_new();
 	char key[32];
 
-	(void)state;
 	for (int i = 0; i < 600000; i++) {
 		snprintf(key, sizeof key, "key%d", i);
 		assert_true(mk_rate_take(l, key, 1, 10000000, i));
@@ -109,12 +102,11 @@ static void test_many_keys_take_the_oldest_places(void **state)
 }
 
 /* An attacker with many networks must not be able to push it out. */
-static void test_the_count_of_all_is_never_forgotten(void **state)
+static void test_the_count_of_all_is_never_forgotten(void **)
 {
 	struct mk_rate *l = mk_rate_new();
 	char key[32];
 
-	(void)state;
 	assert_true(mk_rate_take(l, NULL, 1, 1000000, 0));
 	for (int i = 0; i < 100000; i++) {
 		snprintf(key, sizeof key, "key%d", i);
@@ -125,7 +117,7 @@ static void test_the_count_of_all_is_never_forgotten(void **state)
 	mk_rate_free(&l);
 }
 
-static void test_what_an_address_counts_as(void **state)
+static void test_what_an_address_counts_as(void **)
 {
 	static const struct { const char *address, *key; } cases[] = {
 		{ "192.0.2.1", "192.0.2.1" }, { "::ffff:192.0.2.1", "192.0.2.1" },
@@ -134,7 +126,6 @@ static void test_what_an_address_counts_as(void **state)
 	};
 	char out[64];
 
-	(void)state;
 	for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
 		mk_rate_key_of_address(out, cases[i].address);
 		assert_string_equal(out, cases[i].key);

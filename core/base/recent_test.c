@@ -39,12 +39,11 @@ static void add(uint64_t k, size_t longer)
 	mk_recent_add(text, (size_t)n + longer + 1);
 }
 
-static void test_lines(void **state)
+static void test_lines(void **)
 {
 	struct seen all = { 0 }, some = { 0 }, none = { 0 };
 	uint64_t k = 1;
 
-	(void)state;
 	mk_recent_each(0, look, &none);
 	assert_int_equal(none.n, 0);
 	for (; k <= 20000; k++)

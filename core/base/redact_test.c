@@ -9,7 +9,7 @@
 
 #include "base/redact.h"
 
-static void test_urls_lose_all_that_can_hold_a_secret(void **state)
+static void test_urls_lose_all_that_can_hold_a_secret(void **)
 {
 	static const struct { const char *text, *expected[2]; } cases[] = {
 		{ "", { "", "" } },
@@ -23,7 +23,6 @@ static void test_urls_lose_all_that_can_hold_a_secret(void **state)
 		{ "http://jabber.org/protocol/tune", { "http://jabber.org/protocol/tune", "http://jabber.org/protocol/tune" } },
 	};
 
-	(void)state;
 	for (size_t k = 0; k < sizeof cases / sizeof *cases; k++)
 		for (enum mk_url_paths paths = MK_HIDE_PATHS; paths <= MK_KEEP_PATHS; paths++) {
 			struct mk_buf b = { 0 };
@@ -35,7 +34,7 @@ static void test_urls_lose_all_that_can_hold_a_secret(void **state)
 		}
 }
 
-static void test_values_are_hidden_by_their_names(void **state)
+static void test_values_are_hidden_by_their_names(void **)
 {
 	static const char *const cases[][2] = {
 		{ "", "" },
@@ -46,7 +45,6 @@ static void test_values_are_hidden_by_their_names(void **state)
 		{ "xmpp:h?register;preauth=X", "xmpp:h?register;preauth=(hidden)" },
 	};
 
-	(void)state;
 	for (size_t k = 0; k < sizeof cases / sizeof *cases; k++) {
 		struct mk_buf b = { 0 };
 

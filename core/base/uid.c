@@ -91,9 +91,8 @@ static int file_fd = -1;
 static _Atomic uint8_t is_replaced;
 static _Atomic bool is_torn;
 
-static bool page_find(void *arg, size_t at, struct mk_guard_page *out)
+static bool page_find(void *, size_t at, struct mk_guard_page *out)
 {
-	(void)arg;
 	*out = (struct mk_guard_page){ file_fd, (int64_t)at, &is_replaced, &is_torn };
 	return true;
 }

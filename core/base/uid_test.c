@@ -27,12 +27,11 @@ int64_t __wrap_mk_wall_ms(void);
 int64_t __wrap_mk_wall_ms(void) { return __real_mk_wall_ms() + off; }
 
 /* Of those who saw the last one. */
-static void test_numbers_can_not_be_foreseen(void **state)
+static void test_numbers_can_not_be_foreseen(void **)
 {
 	int64_t last = mk_uid(), uid;
 	int steps[9] = { 0 }, begins = 0, seen = 0;
 
-	(void)state;
 	for (int i = 0; i < 2000; i++, last = uid) {
 		uid = mk_uid();
 		if (uid >> 22 == last >> 22) {
@@ -71,13 +70,12 @@ static int by_value(const void *a, const void *b)
 	return (x > y) - (x < y);
 }
 
-static void test_numbers_are_unique_and_grow(void **state)
+static void test_numbers_are_unique_and_grow(void **)
 {
 	static int64_t all[UID_THREADS * UIDS];
 	pthread_t t[UID_THREADS];
 	int64_t before = mk_wall_ms(), uid;
 
-	(void)state;
 	mk_uid_set_node(1023);
 	uid = mk_uid();
 	assert_true(uid > 0);
@@ -101,18 +99,16 @@ static void test_numbers_are_unique_and_grow(void **state)
 static char path[64];
 static int64_t *ids;                   /* what processes tell each other                */
 
-static int setup(void **state)
+static int setup(void **)
 {
-	(void)state;
 	snprintf(path, sizeof path, "/tmp/mk-uid-%d", (int)getpid());
 	unlink(path);
 	ids = mmap(NULL, 4096, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
 	return ids == MAP_FAILED;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-	(void)state;
 	unlink(path);
 	return munmap(ids, 4096);
 }
@@ -192,9 +188,8 @@ static void goes_right(void)
 	is_right();
 }
 
-static void test_a_clock_that_was_ahead_and_is_put_right(void **state)
+static void test_a_clock_that_was_ahead_and_is_put_right(void **)
 {
-	(void)state;
 	process(30 * DAY, give_one);
 	for (int i = 0; i < 300; i++)          /* more than there is room for eras      */
 		process(0, is_right);
@@ -212,9 +207,8 @@ static void leaps_and_returns(void)
 	NEED(is_about(mk_uid_time(ids[0]), right_now()));
 }
 
-static void test_a_leap_that_is_taken_back_changes_no_earlier_time(void **state)
+static void test_a_leap_that_is_taken_back_changes_no_earlier_time(void **)
 {
-	(void)state;
 	process(30 * DAY, give_one);
 	process(0, leaps_and_returns);
 }
@@ -229,9 +223,8 @@ static void is_ahead(void)
 	ids[0] = id;
 }
 
-static void test_a_clock_that_says_nonsense_uses_up_no_numbers(void **state)
+static void test_a_clock_that_says_nonsense_uses_up_no_numbers(void **)
 {
-	(void)state;
 	process(0, give_one);
 	process(INT64_C(4294967295000) - right_now(), is_ahead);
 	process(-right_now(), is_ahead);
@@ -248,9 +241,8 @@ static void knows_their_ages(void)
 	NEED(mk_uid_surely_before(right_now() + HOUR) > ids[1]);
 }
 
-static void test_a_run_in_1970_makes_no_id_look_older(void **state)
+static void test_a_run_in_1970_makes_no_id_look_older(void **)
 {
-	(void)state;
 	process(-100 * DAY, give_one);
 	process(-right_now(), give_another);
 	process(0, knows_their_ages);
@@ -266,9 +258,8 @@ static void sees_one(void)
 	is_right();
 }
 
-static void test_numbers_are_above_those_that_were_seen(void **state)
+static void test_numbers_are_above_those_that_were_seen(void **)
 {
-	(void)state;
 	process(0, sees_one);
 	process(0, is_right);
 }
@@ -288,9 +279,8 @@ static void answers(void)
 	}
 }
 
-static void test_an_answer_is_above_the_question_of_a_node_whose_clock_is_ahead(void **state)
+static void test_an_answer_is_above_the_question_of_a_node_whose_clock_is_ahead(void **)
 {
-	(void)state;
 	process(0, answers);
 }
 
@@ -302,9 +292,8 @@ static void answers_without_end(void)
 	NEED(mk_uid_wall_ms(mk_uid()) < right_now() + 1000);
 }
 
-static void test_answers_do_not_drive_numbers_away_from_the_clock(void **state)
+static void test_answers_do_not_drive_numbers_away_from_the_clock(void **)
 {
-	(void)state;
 	process(0, answers_without_end);
 }
 
@@ -319,17 +308,15 @@ static void hears_of_a_clock(void)
 	NEED(told <= right_now());
 }
 
-static void test_a_clock_that_was_told_of_is_forgotten(void **state)
+static void test_a_clock_that_was_told_of_is_forgotten(void **)
 {
-	(void)state;
 	process(0, hears_of_a_clock);
 }
 
-static void test_a_file_that_is_none(void **state)
+static void test_a_file_that_is_none(void **)
 {
 	FILE *f = fopen(path, "w");
 
-	(void)state;
 	fprintf(f, "something else");
 	fclose(f);
 	process(0, give_one);
@@ -337,11 +324,10 @@ static void test_a_file_that_is_none(void **state)
 }
 
 /* The last test: ids of this process are in the future from here on. */
-static void test_numbers_follow_what_else_is_known(void **state)
+static void test_numbers_follow_what_else_is_known(void **)
 {
 	int64_t stopped = mk_wall_ms() + HOUR, a, b;
 
-	(void)state;
 	assert_int_equal(mk_uid_open("/nowhere/clock", stopped), -MK_EIO);
 	a = mk_uid();
 	b = mk_uid();

@@ -9,7 +9,7 @@
 
 #include <meerkat/url.h>
 
-static void test_parts(void **state)
+static void test_parts(void **)
 {
 	static const struct { const char *text, *host; int port; bool https, userinfo, loopback; } cases[] = {
 		{ "https://example.org", "example.org", 443, true, false, false },
@@ -21,7 +21,6 @@ static void test_parts(void **state)
 	};
 	struct mk_url u;
 
-	(void)state;
 	for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
 		assert_int_equal(mk_url_parse(cases[i].text, &u), 0);
 		assert_true(mk_str_eqz(u.host, cases[i].host));
@@ -33,14 +32,13 @@ static void test_parts(void **state)
 	}
 }
 
-static void test_malformed(void **state)
+static void test_malformed(void **)
 {
 	static const char *const texts[] = { "", "example.org", "ftp://example.org/", "http://", "http:///a",
 		"http://:80", "http://a:0", "http://a:65536", "http://a:8x", "http://a b/", "http://a/\r\nX: y",
 		"http://[::1", "http://[]/", "http://[::1]x", "http://a@b@c/", "http://localhost\\.example.org" };
 	struct mk_url u;
 
-	(void)state;
 	for (size_t i = 0; i < sizeof texts / sizeof *texts; i++) {
 		assert_int_equal(mk_url_parse(texts[i], &u), -MK_EINVAL);
 		assert_non_null(mk_url_check(texts[i]));

@@ -424,9 +424,8 @@ void mk_cache_remove(struct mk_inst *i, const char *name, struct mk_str key)
 }
 
 /* Default owners have changed. On each worker. */
-static void on_node(struct mk_inst *i, enum mk_cluster_event what, int node)
+static void on_node(struct mk_inst *i, enum mk_cluster_event what, int)
 {
-	(void)node;
 	MK_LIST_EACH(n, &i->caches) {
 		struct cache *c = cache_at(n);
 
@@ -484,10 +483,9 @@ static void on_forget(struct mk_inst *i, const char *name, struct mk_str key)
 }
 
 /* mk_cache_spec.message */
-static void on_message(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void on_message(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
-	(void)e;
 	if (q != NULL)
 		mk_cluster_answer(&q, 0, MK_STR_NONE);
 	MK_LIST_EACH(n, &i->caches)

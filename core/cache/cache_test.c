@@ -35,9 +35,8 @@ static void value_free(void *text)
 	mk_free(text);
 }
 
-static void forgotten(struct mk_inst *i, struct mk_str key)
+static void forgotten(struct mk_inst *, struct mk_str)
 {
-	(void)i, (void)key;
 	told++;
 }
 
@@ -96,9 +95,8 @@ static const char *get(const char *key)
 	return text;
 }
 
-static void test_the_least_recently_used_entry_makes_room(void **state)
+static void test_the_least_recently_used_entry_makes_room(void **)
 {
-	(void)state;
 	begin("lru", MK_CACHE_SHARED, 0);
 	put("a", "1");
 	put("b", "2");
@@ -124,9 +122,8 @@ static void test_the_least_recently_used_entry_makes_room(void **state)
 	end();
 }
 
-static void test_an_entry_that_is_too_large_removes_only_its_old_value(void **state)
+static void test_an_entry_that_is_too_large_removes_only_its_old_value(void **)
 {
-	(void)state;
 	begin("large", MK_CACHE_SHARED, 0);
 	put("a", "1");
 	put("b", "2");
@@ -137,11 +134,10 @@ static void test_an_entry_that_is_too_large_removes_only_its_old_value(void **st
 	end();
 }
 
-static void test_entries_expire_even_if_they_are_used(void **state)
+static void test_entries_expire_even_if_they_are_used(void **)
 {
 	const int64_t hour = 3600 * 1000;
 
-	(void)state;
 	begin("age", MK_CACHE_SHARED, 3 * hour);
 	put("a", "1");
 	assert_true(mk_cache_put_for(inst, spec.name, MK_STR("short"), NULL, 0, ticket("short"), hour));
@@ -159,11 +155,10 @@ static void test_entries_expire_even_if_they_are_used(void **state)
 	end();
 }
 
-static void test_an_expired_entry_can_stay_until_it_is_forgotten(void **state)
+static void test_an_expired_entry_can_stay_until_it_is_forgotten(void **)
 {
 	void *value;
 
-	(void)state;
 	begin("stale", MK_CACHE_SHARED | MK_CACHE_KEEP_STALE, 1000);
 	put("a", "1");
 	skipped += 1000000;
@@ -177,11 +172,10 @@ static void test_an_expired_entry_can_stay_until_it_is_forgotten(void **state)
 	end();
 }
 
-static void test_a_value_from_before_an_invalidation_is_refused(void **state)
+static void test_a_value_from_before_an_invalidation_is_refused(void **)
 {
 	uint64_t before;
 
-	(void)state;
 	begin("race", MK_CACHE_SHARED, 0);
 	before = ticket("a");
 	mk_cluster_forget(inst, spec.name, MK_STR("a"));       /* as from another node */
@@ -197,9 +191,8 @@ static void test_a_value_from_before_an_invalidation_is_refused(void **state)
 	end();
 }
 
-static void test_a_shared_cache_forgets_at_once(void **state)
+static void test_a_shared_cache_forgets_at_once(void **)
 {
-	(void)state;
 	for (uint32_t all = 0; all <= MK_CACHE_FORGET_ALL; all += MK_CACHE_FORGET_ALL) {
 		begin("once", MK_CACHE_SHARED | all, 0);
 		put("a", "1");
@@ -212,9 +205,8 @@ static void test_a_shared_cache_forgets_at_once(void **state)
 	}
 }
 
-static void fill(struct mk_worker *w, void *arg)
+static void fill(struct mk_worker *w, void *)
 {
-	(void)arg;
 	put("a", w->index == 0 ? "0" : "1");
 	put("b", NULL);
 }
@@ -235,9 +227,8 @@ static void expect_at_workers(const char *first, const char *second)
 	assert_string_equal(seen[1], second);
 }
 
-static void test_each_worker_has_its_own_part(void **state)
+static void test_each_worker_has_its_own_part(void **)
 {
-	(void)state;
 	begin("parts", 0, 0);
 	mk_workers_call(fill, NULL);
 	expect_at_workers("0 none", "1 none");
@@ -251,9 +242,8 @@ static void test_each_worker_has_its_own_part(void **state)
 	end();
 }
 
-static void fill_address(struct mk_worker *w, void *arg)
+static void fill_address(struct mk_worker *, void *)
 {
-	(void)w, (void)arg;
 	put("juliet@localhost", "1");
 }
 
@@ -267,9 +257,8 @@ static void count_address(struct mk_worker *w, void *count)
 	mk_jid_unref(&juliet);
 }
 
-static void test_only_the_worker_of_an_address_forgets_it(void **state)
+static void test_only_the_worker_of_an_address_forgets_it(void **)
 {
-	(void)state;
 	begin("home", MK_CACHE_HOME_WORKER, 0);
 	for (int is_remote = 0; is_remote <= 1; is_remote++) {
 		_Atomic int left = 0;
@@ -303,13 +292,12 @@ static void *read_through(void *arg)
 	return arg;
 }
 
-static void test_a_reader_never_puts_back_an_old_row(void **state)
+static void test_a_reader_never_puts_back_an_old_row(void **)
 {
 	pthread_t reader;
 	int stale = 0;
 	int64_t seen;
 
-	(void)state;
 	begin("threads", MK_CACHE_SHARED, 0);
 	assert_int_equal(pthread_create(&reader, NULL, read_through, NULL), 0);
 	for (int k = 1; k <= 20000; k++) {
@@ -341,27 +329,24 @@ static int registers_wrongly(struct mk_inst *i)
 	return 0;
 }
 
-static void test_a_wrong_spec_is_refused(void **state)
+static void test_a_wrong_spec_is_refused(void **)
 {
 	const struct mk_cache_spec late = { .size = sizeof late, .name = "late", .max_bytes = 1 };
 
-	(void)state;
 	inst = plugin(registers_wrongly);
 	assert_int_equal(mk_cache_add(inst, &late), -MK_EINVAL);
 	stop(inst);
 }
 
-static void shrink(struct mk_worker *w, void *arg)
+static void shrink(struct mk_worker *, void *)
 {
-	(void)w, (void)arg;
 	mk_caches_shrink();
 }
 
-static void test_a_cache_shrinks_only_while_memory_is_short(void **state)
+static void test_a_cache_shrinks_only_while_memory_is_short(void **)
 {
 	char key[16];
 
-	(void)state;
 	mk_memory_set_limits(INT64_MAX, INT64_MAX);
 	begin("budget", MK_CACHE_SHARED, 0);
 	mk_cache_resize(inst, spec.name, SIZE_MAX, 0);
@@ -382,15 +367,13 @@ static void test_a_cache_shrinks_only_while_memory_is_short(void **state)
 	end();
 }
 
-static void charge(struct mk_worker *w, void *arg)
+static void charge(struct mk_worker *, void *)
 {
-	(void)w, (void)arg;
 	mk_memory_charge(inst, MK_MEMORY_CACHES, BIG);
 }
 
-static void test_the_charges_of_a_plugin_end_with_it(void **state)
+static void test_the_charges_of_a_plugin_end_with_it(void **)
 {
-	(void)state;
 	mk_memory_set_limits(INT64_MAX, INT64_MAX);
 	begin("charges", 0, 0);
 	mk_workers_call(charge, NULL);

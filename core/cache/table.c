@@ -280,12 +280,11 @@ bool mk_table_caches_written(const struct mk_written *w)
 	return ok;
 }
 
-static void on_message(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void on_message(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
 	const bool is_text = m->bytes.n != 0 && memchr(m->bytes.p, 0, m->bytes.n) == NULL;
 
-	(void)e;
 	if (q != NULL)
 		mk_cluster_answer(&q, 0, MK_STR_NONE);
 	for (struct mk_table_cache *c = all; c != NULL; c = c->next)

@@ -114,11 +114,10 @@ void mk_check_certificates(struct mk_check *c, const char *domain, const char *n
 
 struct expiries { int64_t now_s; unsigned expired, soon; };
 
-static void count_expiry(void *arg, const char *domain, const char *serial, int64_t not_after_s)
+static void count_expiry(void *arg, const char *, const char *, int64_t not_after_s)
 {
 	struct expiries *e = arg;
 
-	(void)domain, (void)serial;
 	if (not_after_s < e->now_s)
 		e->expired++;
 	else if (not_after_s < e->now_s + SOON_S)

@@ -31,11 +31,10 @@ struct replaced {
 	size_t n;
 };
 
-static void count_replaced(void *replaced, const struct mk_jid *user, int64_t since_ms, const char *reason)
+static void count_replaced(void *replaced, const struct mk_jid *user, int64_t, const char *reason)
 {
 	struct replaced *r = replaced;
 
-	(void)since_ms;
 	if (mk_standing_of_reason(reason) == MK_STANDING_REPLACED &&
 		mk_check_covers(r->c, mk_jid_domain(user).p) && r->n++ == 0)
 		r->first = mk_arena_strdup(r->c->arena, mk_jid_full(user));

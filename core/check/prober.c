@@ -126,9 +126,8 @@ static void clear_causes(struct mk_check *c)
 }
 
 /* The pointer stays valid when the plugin stops, because no plugin is ever unmapped. */
-static bool take_prober(struct mk_inst *giver, const void *fns, void *check)
+static bool take_prober(struct mk_inst *, const void *fns, void *check)
 {
-	(void)giver;
 	((struct mk_check *)check)->prober = fns;
 	return false;
 }

@@ -21,11 +21,10 @@
 
 struct search { const struct mk_config_listener *listener; bool is_open; };
 
-static void match_socket(void *arg, const char *address, uint16_t port, const int *fd, unsigned n)
+static void match_socket(void *arg, const char *address, uint16_t port, const int *, unsigned)
 {
 	struct search *s = arg;
 
-	(void)fd, (void)n;
 	s->is_open |= mk_streq(address, s->listener->address) &&
 		(port == s->listener->port || s->listener->port == 0);
 }
@@ -207,10 +206,9 @@ static void report_wait(struct mk_check *c, enum mk_waiting cause)
 	mk_buf_free(&why);
 }
 
-static void report_if_down(void *check, const char *name, const char *plugin, bool is_healthy,
-	unsigned queued, unsigned threads)
+static void report_if_down(void *check, const char *name, const char *, bool is_healthy,
+	unsigned, unsigned)
 {
-	(void)plugin, (void)queued, (void)threads;
 	if (!is_healthy)
 		report_backend(check, name, MK_STORE_IS_DOWN);
 }
@@ -261,9 +259,8 @@ void mk_check_server(struct mk_check *c, struct mk_store *st)
 		mk_cluster->node_health(c);
 }
 
-static void report_edit(void *check, const char *setting, const char *from, const char *to, const char *need)
+static void report_edit(void *check, const char *setting, const char *, const char *, const char *need)
 {
-	(void)from, (void)to;
 	mk_check_cause(check, "edit", need);
 	mk_check_report(check, MK_CHECK_WARNING, "config", setting,
 		mk_streq(need, "restart") ? "run 'meerkatctl restart'" : "run 'meerkatctl reload'",

@@ -149,11 +149,10 @@ static void check_connection(struct mk_connections *all, const struct mk_connect
 		mk_check_report(c, MK_CHECK_ERROR, "tls", mk_inst_plugin(c->inst), t.advice, "%s", t.fault);
 }
 
-static void check_url(struct mk_check *c, struct mk_settings s, const char *key, const char *url)
+static void check_url(struct mk_check *c, struct mk_settings, const char *key, const char *url)
 {
 	struct visitor v = { { check_connection }, c };
 
-	(void)s;
 	mk_connections_add_url(&v.all, key, url);
 }
 

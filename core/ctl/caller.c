@@ -40,7 +40,7 @@ void mk_cmd_progress(struct mk_cmd *c, const char *text)
 	send(c->connection, line, n + 1, MSG_NOSIGNAL | MSG_DONTWAIT);
 }
 
-static void nothing(void *arg) { (void)arg; }
+static void nothing(void *) { }
 
 bool mk_cmd_goes_on(struct mk_cmd *c)
 {

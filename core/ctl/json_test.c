@@ -10,12 +10,11 @@
 #include <meerkat/json.h>
 #include "conf/node.h"
 
-static void test_a_document_is_made_and_written(void **state)
+static void test_a_document_is_made_and_written(void **)
 {
 	struct mk_arena *a = mk_arena_new();
 	struct mk_json *o = mk_json_object(), *list = mk_json_array();
 
-	(void)state;
 	mk_json_put(o, "name", mk_json_new_text(MK_STR("J\xc3\xbcrgen \"x\"")));
 	mk_json_put(list, NULL, mk_json_new_int(-7));
 	mk_json_put(list, NULL, mk_json_new_bool(true));
@@ -42,7 +41,7 @@ static bool count(void *arg, const char *key, const struct mk_json *value)
 	return *key != 'c';
 }
 
-static void test_reading_what_is_there_and_what_is_not(void **state)
+static void test_reading_what_is_there_and_what_is_not(void **)
 {
 	static const char text[] = "{\"a\":{\"port\":5222,\"rate\":1.5,\"on\":true},\"b\":[1,\"x\"],"
 		"\"c\":null,\"d\":\"\"}";
@@ -50,7 +49,6 @@ static void test_reading_what_is_there_and_what_is_not(void **state)
 	struct mk_json *o;
 	char keys[8] = "";
 
-	(void)state;
 	assert_int_equal(mk_json_read(mk_strz(text), NULL, &o), 0);
 	a = mk_json_get(o, "a");
 	b = mk_json_get(o, "b");
@@ -72,14 +70,13 @@ static void test_reading_what_is_there_and_what_is_not(void **state)
 	mk_json_free(&o);
 }
 
-static void test_what_is_no_json_is_told_with_its_place(void **state)
+static void test_what_is_no_json_is_told_with_its_place(void **)
 {
 	static const char *const bad[] = { "", "{", "{\"a\":1,\"a\":2}", "[1,]", "1 2", "\"\xff\"",
 		"{\"a\":\"\\u0000\"}" };
 	struct mk_json *o = NULL;
 	struct mk_diag d = { 0 };
 
-	(void)state;
 	for (size_t k = 0; k < sizeof bad / sizeof *bad; k++)
 		assert_int_equal(mk_json_read(mk_strz(bad[k]), NULL, &o), -MK_EINVAL);
 	assert_int_equal(mk_json_read(MK_STR("{\n\"a\" 1}"), &d, &o), -MK_EINVAL);

@@ -81,20 +81,18 @@ static void write_process(struct mk_metrics *out)
 
 struct certificates { struct mk_metrics *out; size_t n; int64_t before_s; };
 
-static void count_one(void *arg, const char *domain, const char *serial, int64_t not_after_s)
+static void count_one(void *arg, const char *, const char *, int64_t)
 {
 	struct certificates *c = arg;
 
-	(void)domain, (void)serial, (void)not_after_s;
 	c->n++;
 }
 
-static void write_one(void *arg, const char *domain, const char *serial, int64_t not_after_s)
+static void write_one(void *arg, const char *domain, const char *, int64_t not_after_s)
 {
 	const struct certificates *c = arg;
 	struct mk_buf labels = { 0 };
 
-	(void)serial;
 	if (not_after_s >= c->before_s)
 		return;
 	mk_metric_label(&labels, "domain", mk_strz(domain));

@@ -329,7 +329,7 @@ static bool works_in_any_wait(const char *name)
 		(!mk_server_is_starting() || (allows_status && mk_waiting_cause() != MK_WAITING_STORAGE));
 }
 
-static void do_nothing(void *arg) { (void)arg; }
+static void do_nothing(void *) { }
 
 /* A short wait of the server only delays a command. Those from peers wait for as long as a pause lasts. */
 static enum mk_waiting await_server(const struct mk_caller *from)
@@ -662,9 +662,8 @@ void mk_command_run(struct mk_inst *i, const char *name, struct mk_json *args,
 
 /* ---- start and stop -------------------------------------------------------------------- */
 
-static void *job_thread_init(void *arg)
+static void *job_thread_init(void *)
 {
-	(void)arg;
 	return mk_store_new();
 }
 static void job_thread_fini(void *data)

@@ -113,13 +113,12 @@ static const struct mk_domain *domain_in_any_spelling(struct mk_str name)
 	return n > 0 ? mk_domain_find(normal, (size_t)n) : d;
 }
 
-void mk_service_each(struct mk_inst *i, struct mk_str domain, const char *name,
+void mk_service_each(struct mk_inst *, struct mk_str domain, const char *name,
 	unsigned version, bool (*fn)(struct mk_inst *giver, const void *fns, void *arg), void *arg)
 {
 	const struct mk_domain *dom = domain.n != 0 ? domain_in_any_spelling(domain) : NULL;
 	const struct mk_dispatch *d = mk_dispatch(dom != NULL ? dom->type : mk_global_type);
 
-	(void)i;
 	for (uint32_t x = 0; x < d->service_count; x++)
 		if (d->services[x].r->version == version &&
 		    strcmp(d->services[x].r->name, name) == 0 &&

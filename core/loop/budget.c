@@ -225,9 +225,8 @@ void mk_budget_rest(uint64_t cause, struct mk_task *t)
 	count_pause();
 }
 
-static void release_worker(struct mk_worker *w, void *arg)
+static void release_worker(struct mk_worker *, void *)
 {
-	(void)w, (void)arg;
 	if (rests.next != NULL)
 		MK_LIST_EACH(n, &rests)
 			end_rest(&MK_CONTAINER(n, struct rest, node)->timer);

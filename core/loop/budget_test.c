@@ -22,9 +22,8 @@ enum { BUSY = 1, OTHER, THIRD };
  * debt lasts until the test ends them. */
 static mk_usec now;
 
-static int setup(void **state)
+static int setup(void **)
 {
-	(void)state;
 	now = (now != 0 ? now : mk_now_usec()) + HOUR;
 	mk_budgets_set_share(SHARE);
 	return 0;
@@ -33,9 +32,8 @@ static int setup(void **state)
 static void late_job(uint64_t cause) { mk_budget_note_job(cause, now - MK_BUDGET_LATE_USEC, now); }
 static void quick_job(uint64_t cause) { mk_budget_note_job(cause, now - MK_BUDGET_LATE_USEC + 1, now); }
 
-static void test_debt_begins_beyond_the_savings_and_is_paid_by_the_share(void **state)
+static void test_debt_begins_beyond_the_savings_and_is_paid_by_the_share(void **)
 {
-	(void)state;
 	late_job(OTHER);
 	mk_budget_charge_at(BUSY, SAVED_WORK, now);
 	assert_int_equal(mk_budget_delay(BUSY, now), 0);
@@ -45,9 +43,8 @@ static void test_debt_begins_beyond_the_savings_and_is_paid_by_the_share(void **
 	assert_int_equal(mk_budget_delay(OTHER, now), 0);
 }
 
-static void test_pacing_begins_at_half_of_the_savings(void **state)
+static void test_pacing_begins_at_half_of_the_savings(void **)
 {
-	(void)state;
 	late_job(OTHER);
 	mk_budget_charge_at(BUSY, SAVED_WORK / 2, now);
 	assert_false(mk_budget_is_paced(BUSY, now));
@@ -55,9 +52,8 @@ static void test_pacing_begins_at_half_of_the_savings(void **state)
 	assert_true(mk_budget_is_paced(BUSY, now));
 }
 
-static void test_work_within_the_share_never_waits(void **state)
+static void test_work_within_the_share_never_waits(void **)
 {
-	(void)state;
 	for (int k = 0; k < 10000; k++, now += 1000) {
 		late_job(OTHER);
 		mk_budget_charge_at(BUSY, 1000 * SHARE / 100, now);
@@ -65,17 +61,15 @@ static void test_work_within_the_share_never_waits(void **state)
 	}
 }
 
-static void test_debt_is_limited(void **state)
+static void test_debt_is_limited(void **)
 {
-	(void)state;
 	late_job(OTHER);
 	mk_budget_charge_at(BUSY, HOUR, now);
 	assert_int_equal(mk_budget_delay(BUSY, now), MK_BUDGET_DEBT_USEC);
 }
 
-static void test_no_debt_from_times_when_nobody_waited(void **state)
+static void test_no_debt_from_times_when_nobody_waited(void **)
 {
-	(void)state;
 	late_job(BUSY);
 	quick_job(OTHER);
 	mk_budget_charge_at(BUSY, HOUR, now);
@@ -86,27 +80,24 @@ static void test_no_debt_from_times_when_nobody_waited(void **state)
 	assert_int_equal(mk_budget_delay(BUSY, now), 5000);
 }
 
-static void test_busy_accounts_do_not_delay_each_other(void **state)
+static void test_busy_accounts_do_not_delay_each_other(void **)
 {
-	(void)state;
 	mk_budget_charge_at(THIRD, SAVED_WORK, now);
 	late_job(THIRD);
 	mk_budget_charge_at(BUSY, HOUR, now);
 	assert_int_equal(mk_budget_delay(BUSY, now), 0);
 }
 
-static void test_the_delay_ends_when_the_others_are_gone(void **state)
+static void test_the_delay_ends_when_the_others_are_gone(void **)
 {
-	(void)state;
 	late_job(OTHER);
 	mk_budget_charge_at(BUSY, HOUR, now);
 	assert_true(mk_budget_delay(BUSY, now + MK_BUDGET_ACTIVE_USEC - 1) > 0);
 	assert_int_equal(mk_budget_delay(BUSY, now + MK_BUDGET_ACTIVE_USEC), 0);
 }
 
-static void test_the_delay_ends_when_nobody_has_been_late_for_long(void **state)
+static void test_the_delay_ends_when_nobody_has_been_late_for_long(void **)
 {
-	(void)state;
 	late_job(OTHER);
 	now += MK_BUDGET_LATE_MEMORY_USEC - 1;
 	quick_job(OTHER);
@@ -115,9 +106,8 @@ static void test_the_delay_ends_when_nobody_has_been_late_for_long(void **state)
 	assert_int_equal(mk_budget_delay(BUSY, now + 1), 0);
 }
 
-static void test_nobody_inherits_a_debt(void **state)
+static void test_nobody_inherits_a_debt(void **)
 {
-	(void)state;
 	late_job(OTHER);
 	mk_budget_charge_at(BUSY, HOUR, now);
 	mk_budget_charge_at(BUSY + SAME_PLACE, 1000, now);
@@ -125,9 +115,8 @@ static void test_nobody_inherits_a_debt(void **state)
 	assert_int_equal(mk_budget_delay(BUSY, now), MK_BUDGET_DEBT_USEC);
 }
 
-static void test_a_share_of_0_is_no_limit(void **state)
+static void test_a_share_of_0_is_no_limit(void **)
 {
-	(void)state;
 	late_job(OTHER);
 	mk_budget_charge_at(BUSY, HOUR, now);
 	mk_budgets_set_share(0);
@@ -146,7 +135,7 @@ static struct {
 	sem_t has_ended;
 } w;
 
-static void run_nothing(struct mk_job *j, void *thread_data) { (void)j, (void)thread_data; }
+static void run_nothing(struct mk_job *, void *) { }
 
 static void job_done(struct mk_job *j)
 {
@@ -154,9 +143,8 @@ static void job_done(struct mk_job *j)
 	sem_post(&w.has_ended);
 }
 
-static void submit_all(struct mk_worker *worker, void *arg)
+static void submit_all(struct mk_worker *, void *)
 {
-	(void)worker, (void)arg;
 	for (int k = 0; k <= JOBS; k++) {
 		uint64_t previous = mk_cause_swap(k < JOBS ? BUSY : 0);
 
@@ -200,27 +188,23 @@ static void shorten_debt(void) { mk_budget_charge_at(BUSY, 0, mk_now_usec() - MK
 static void lift_limit(void) { mk_budgets_set_share(0); }
 static void hush(void) { mk_workers_hush(true); }
 
-static void test_jobs_begin_in_order_when_the_debt_is_paid(void **state)
+static void test_jobs_begin_in_order_when_the_debt_is_paid(void **)
 {
-	(void)state;
 	jobs_wait_until(shorten_debt);
 }
 
-static void test_jobs_begin_when_the_limit_is_lifted(void **state)
+static void test_jobs_begin_when_the_limit_is_lifted(void **)
 {
-	(void)state;
 	jobs_wait_until(lift_limit);
 }
 
-static void test_nothing_waits_while_timers_stand_still(void **state)
+static void test_nothing_waits_while_timers_stand_still(void **)
 {
-	(void)state;
 	jobs_wait_until(hush);
 }
 
-static void test_nothing_waits_when_the_server_stops(void **state)
+static void test_nothing_waits_when_the_server_stops(void **)
 {
-	(void)state;
 	jobs_wait_until(mk_budgets_stop);
 }
 

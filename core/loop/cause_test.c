@@ -33,9 +33,8 @@ static void finish(uint64_t cause, unsigned n)
 		mk_cause_remove(cause, MK_PENDING_PARCEL);
 }
 
-static void never(struct mk_msg *m)
+static void never(struct mk_msg *)
 {
-	(void)m;
 	fail();
 }
 
@@ -48,9 +47,9 @@ static bool was_posted(const struct mk_msg *m)
 	return got != NULL;
 }
 
-static void narrows(struct mk_worker *w, void *arg)
+static void narrows(struct mk_worker *w, void *)
 {
-	(void)w, (void)arg;
+	(void)w;
 	add(BUSY, 10);
 	assert_int_equal(mk_cause_room(BUSY), MK_WINDOW_ALONE - 10);
 	add(OTHER, 1);
@@ -64,9 +63,8 @@ static void narrows(struct mk_worker *w, void *arg)
 	finish(BUSY, 11);
 }
 
-static void test_the_window_is_narrow_while_there_are_rivals(void **state)
+static void test_the_window_is_narrow_while_there_are_rivals(void **)
 {
-	(void)state;
 	on_worker(narrows);
 }
 
@@ -77,11 +75,10 @@ static void fill_window(void)
 	add(BUSY, MK_WINDOW_SHARED);
 }
 
-static void wakes(struct mk_worker *w, void *arg)
+static void wakes(struct mk_worker *, void *)
 {
 	struct mk_msg m = { .fn = never };
 
-	(void)w, (void)arg;
 	assert_false(mk_cause_wait(BUSY, &m));
 	fill_window();
 	assert_true(mk_cause_wait(BUSY, &m));
@@ -94,17 +91,15 @@ static void wakes(struct mk_worker *w, void *arg)
 	assert_false(was_posted(&m));
 }
 
-static void test_a_waiter_wakes_at_half_of_the_window(void **state)
+static void test_a_waiter_wakes_at_half_of_the_window(void **)
 {
-	(void)state;
 	on_worker(wakes);
 }
 
-static void widens(struct mk_worker *w, void *arg)
+static void widens(struct mk_worker *, void *)
 {
 	struct mk_msg m = { .fn = never };
 
-	(void)w, (void)arg;
 	fill_window();
 	assert_true(mk_cause_wait(BUSY, &m));
 	mk_cause_check_progress(BUSY);
@@ -118,17 +113,15 @@ static void widens(struct mk_worker *w, void *arg)
 	finish(BUSY, MK_WINDOW_SHARED);
 }
 
-static void test_a_stall_widens_the_window_for_a_while(void **state)
+static void test_a_stall_widens_the_window_for_a_while(void **)
 {
-	(void)state;
 	on_worker(widens);
 }
 
-static void weighs(struct mk_worker *w, void *arg)
+static void weighs(struct mk_worker *, void *)
 {
 	unsigned usual = mk_cause_room(BUSY);
 
-	(void)w, (void)arg;
 	mk_cause_note_fan_out(BUSY, 64);
 	assert_int_equal(mk_cause_room(BUSY), usual / 4);
 	mk_cause_note_fan_out(BUSY, 100000);
@@ -139,9 +132,8 @@ static void weighs(struct mk_worker *w, void *arg)
 	assert_int_equal(mk_cause_room(BUSY), usual);
 }
 
-static void test_jobs_with_a_large_fan_out_narrow_the_window(void **state)
+static void test_jobs_with_a_large_fan_out_narrow_the_window(void **)
 {
-	(void)state;
 	on_worker(weighs);
 }
 
@@ -151,15 +143,14 @@ static struct mk_pool *pool;
 static struct mk_job busy[JOBS], other;
 static sem_t gate, has_begun, other_is_done;
 
-static void wait_at_gate(struct mk_job *j, void *data)
+static void wait_at_gate(struct mk_job *, void *)
 {
-	(void)j, (void)data;
 	assert_int_equal(mk_cause, BUSY);
 	sem_post(&has_begun);
 	take(&gate);
 }
 
-static void nothing(struct mk_job *j, void *data) { (void)j, (void)data; }
+static void nothing(struct mk_job *, void *) { }
 
 static void done(struct mk_job *j)
 {
@@ -178,11 +169,10 @@ static void submit(struct mk_job *j, uint64_t cause)
 }
 
 /* When this has run, the `done` of all jobs that had ended has run, too. */
-static void after_mail(struct mk_worker *w, void *arg) { (void)w, (void)arg; }
+static void after_mail(struct mk_worker *, void *) { }
 
-static void flood(struct mk_worker *w, void *arg)
+static void flood(struct mk_worker *, void *)
 {
-	(void)w, (void)arg;
 	add(OTHER, 1);
 	finish(OTHER, 1);
 	for (int k = 0; k < JOBS; k++) {
@@ -193,9 +183,8 @@ static void flood(struct mk_worker *w, void *arg)
 	submit(&other, OTHER);
 }
 
-static void test_a_flood_leaves_threads_to_others(void **state)
+static void test_a_flood_leaves_threads_to_others(void **)
 {
-	(void)state;
 	pool = mk_pool_new("test", THREADS, NULL, NULL, NULL);
 	on_worker(flood);
 	take(&other_is_done);
@@ -210,9 +199,8 @@ static void test_a_flood_leaves_threads_to_others(void **state)
 	on_worker(after_mail);
 }
 
-static void flood_alone(struct mk_worker *w, void *arg)
+static void flood_alone(struct mk_worker *w, void *)
 {
-	(void)arg;
 	w->now += 2000000;             /* the rivals of earlier tests have gone */
 	for (int k = 0; k < JOBS; k++) {
 		busy[k] = (struct mk_job){ .run = wait_at_gate };
@@ -221,9 +209,8 @@ static void flood_alone(struct mk_worker *w, void *arg)
 	w->now -= 2000000;
 }
 
-static void test_an_account_alone_gets_all_threads_but_one(void **state)
+static void test_an_account_alone_gets_all_threads_but_one(void **)
 {
-	(void)state;
 	pool = mk_pool_new("test", THREADS, NULL, NULL, NULL);
 	on_worker(flood_alone);
 	for (int k = 0; k < THREADS - 1; k++)

@@ -27,11 +27,10 @@ bool mk_gather_count(void)
 	return ++stanzas > BURST_STANZAS;
 }
 
-static void run_all(struct mk_wtimer *unused)
+static void run_all(struct mk_wtimer *)
 {
 	struct mk_list *n;
 
-	(void)unused;
 	while ((n = mk_list_pop(&waiting)) != NULL) {
 		struct mk_task *t = MK_CONTAINER(n, struct mk_task, node);
 
@@ -76,11 +75,10 @@ static bool count_post(void)
 }
 
 /* This skips the workers that have emptied their mailboxes meanwhile. */
-static void wake_all(struct mk_task *unused)
+static void wake_all(struct mk_task *)
 {
 	const uint64_t workers = atomic_exchange(&node.workers, 0);
 
-	(void)unused;
 	for (unsigned k = 0; k < mk_worker_count; k++)
 		if (workers >> k % 64 & 1)
 			mk_mailbox_wake(&mk_worker(k)->mailbox);

@@ -42,11 +42,10 @@ struct round {
 	_Atomic(struct mk_inst *) busy;/* one that has not finished, or NULL    */
 };
 
-static void step(struct mk_worker *w, void *arg)
+static void step(struct mk_worker *, void *arg)
 {
 	struct round *r = arg;
 
-	(void)w;
 	MK_LIST_EACH(n, &mk_all_running) {
 		struct mk_inst *i = MK_CONTAINER(n, struct mk_running, node)->inst;
 		const struct mk_drain *d = r->only == NULL || r->only == i ? drain_of(i) : NULL;
@@ -101,9 +100,8 @@ static bool hurry(struct mk_session *s, void *unread)
 	return true;
 }
 
-static void hurry_all(struct mk_worker *w, void *unread)
+static void hurry_all(struct mk_worker *, void *unread)
 {
-	(void)w;
 	mk_sessions_slice(mk_call_cursor(), hurry, unread);
 }
 
@@ -123,16 +121,14 @@ void mk_drain_input(bool is_stop, mk_usec until)
 	}
 }
 
-static bool release_handled(struct mk_session *s, void *arg)
+static bool release_handled(struct mk_session *s, void *)
 {
-	(void)arg;
 	(void)mk_session_in_durable(s);
 	return true;
 }
 
-static void release_all(struct mk_worker *w, void *arg)
+static void release_all(struct mk_worker *, void *arg)
 {
-	(void)w;
 	mk_sessions_slice(mk_call_cursor(), release_handled, arg);
 }
 
@@ -204,9 +200,8 @@ static bool has_peers(void)
 	return false;
 }
 
-static void stop_reading_clients(struct mk_worker *w, void *arg)
+static void stop_reading_clients(struct mk_worker *, void *)
 {
-	(void)w, (void)arg;
 	mk_streams_stop_reading();
 }
 

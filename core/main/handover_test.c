@@ -20,11 +20,10 @@ static void close_said(void)
 		close(said.fds[i]);
 }
 
-static void test_words_bring_text_and_descriptors(void **state)
+static void test_words_bring_text_and_descriptors(void **)
 {
 	int pair[2], fds[3] = { 0, 1, 2 };
 
-	(void)state;
 	assert_int_equal(mk_handover_pair(pair), 0);
 	assert_int_equal(mk_hear(pair[1], 0, &said), -MK_EAGAIN);
 	assert_int_equal(mk_say(pair[0], MK_WORD_LISTENER, 5222, "::1", fds, 3), 0);
@@ -38,12 +37,11 @@ static void test_words_bring_text_and_descriptors(void **state)
 }
 
 /* With some of them missing, clients would get each other's connections. */
-static void test_descriptors_that_are_lost_are_missed(void **state)
+static void test_descriptors_that_are_lost_are_missed(void **)
 {
 	int pair[2], fds[5] = { 0, 1, 2, 0, 1 };
 	struct rlimit before, few;
 
-	(void)state;
 	assert_int_equal(mk_handover_pair(pair), 0);
 	assert_int_equal(mk_say(pair[0], MK_WORD_SOCKETS, 0, NULL, fds, 5), 0);
 	assert_int_equal(getrlimit(RLIMIT_NOFILE, &before), 0);
@@ -56,12 +54,11 @@ static void test_descriptors_that_are_lost_are_missed(void **state)
 	close(pair[1]);
 }
 
-static void test_who_does_not_listen_holds_nobody_up(void **state)
+static void test_who_does_not_listen_holds_nobody_up(void **)
 {
 	const struct timeval soon = { .tv_usec = 10000 };
 	int pair[2], r = 0;
 
-	(void)state;
 	assert_int_equal(mk_handover_pair(pair), 0);
 	assert_int_equal(setsockopt(pair[0], SOL_SOCKET, SO_SNDTIMEO, &soon, sizeof soon), 0);
 	for (int i = 0; r == 0 && i < 100000; i++)

@@ -20,12 +20,11 @@
 
 #define LIMIT_S 60 /* for a plugin that hangs while it is loaded */
 
-static void put_table(void *out, const struct mk_table *t, const char *plugin)
+static void put_table(void *out, const struct mk_table *t, const char *)
 {
 	struct mk_table_info info;
 	struct mk_buf declaration = { 0 };
 
-	(void)plugin;
 	mk_table_measure(t, &info);
 	const bool has_needs = (info.needs & MK_NEED_EXPLICIT) != 0;
 	mk_backup_put_table(&declaration, &info);

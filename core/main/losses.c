@@ -78,11 +78,10 @@ static void count_proxy(struct mk_stream *st, void *arg)
 	add(c, c->with_far ? connection_loss(c, st) : MK_LOSS_NODE, false);
 }
 
-static void count_worker(struct mk_worker *w, void *arg)
+static void count_worker(struct mk_worker *, void *arg)
 {
 	struct count *c = arg;
 
-	(void)w;
 	c->scratch = mk_pack_new(true);
 	if (mk_entities_slice(mk_call_cursor(), count_entity, c)) {
 		c->losses->clients[MK_LOSS_LOGIN] += mk_streams_logging_in();

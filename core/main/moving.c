@@ -191,9 +191,8 @@ int64_t mk_moving_give(int to)
 	return r < 0 ? r : all.n;
 }
 
-static bool keep_one(struct mk_entity *e, void *arg)
+static bool keep_one(struct mk_entity *e, void *)
 {
-	(void)arg;
 	mk_worker_note_progress();
 	mk_entity_stays_here(e);
 	return true;
@@ -287,11 +286,10 @@ static void find_records(struct part *part)
 		close(*fds);
 }
 
-static void open_parts(struct mk_worker *w, void *arg)
+static void open_parts(struct mk_worker *w, void *)
 {
 	struct stat st;
 
-	(void)arg;
 	for (unsigned k = w->index; k < came.n; k += mk_worker_count) {
 		struct part *part = &came.parts[k];
 		void *p = MAP_FAILED;
@@ -327,9 +325,8 @@ static void unpack_slots(const struct mk_worker *w)
 	}
 }
 
-static void unpack_mine(struct mk_worker *w, void *arg)
+static void unpack_mine(struct mk_worker *w, void *)
 {
-	(void)arg;
 	unpack_slots(w);
 	for (unsigned k = 0; k < came.n && came.parts[k].word != MK_WORD_SLOTS; k++)
 		for (int64_t i = 0; i < came.parts[k].n; i++) {
@@ -340,9 +337,8 @@ static void unpack_mine(struct mk_worker *w, void *arg)
 		}
 }
 
-static void keep_for_queues(void *arg, struct mk_stanza *s)
+static void keep_for_queues(void *, struct mk_stanza *s)
 {
-	(void)arg;
 	mk_moved_kept(s);
 	/* The backup node discards the replicas of the old process when it meets this one. */
 	if (mk_cluster != NULL)
@@ -380,9 +376,8 @@ void mk_moving_take(void)
 	came.n = 0;
 }
 
-static void serve(struct mk_worker *w, void *arg)
+static void serve(struct mk_worker *, void *)
 {
-	(void)w, (void)arg;
 	if (mk_cluster != NULL)
 		mk_cluster->proxies_resume();
 	mk_entities_go_on();

@@ -28,9 +28,8 @@ static bool is_working(const struct mk_module *m)
 	return false;
 }
 
-static void add_parked(struct mk_worker *w, void *sum)
+static void add_parked(struct mk_worker *, void *sum)
 {
-	(void)w;
 	*(unsigned *)sum += mk_events_parked;
 }
 
@@ -59,11 +58,10 @@ static void set_deadline(const struct mk_module *m, mk_usec deadline)
 }
 
 /* A login keeps its mechanism's plugin busy, and can't finish while its socket is not read. */
-static void end_logins(struct mk_worker *w, void *arg)
+static void end_logins(struct mk_worker *, void *arg)
 {
 	struct mk_reload *r = arg;
 
-	(void)w;
 	r->sessions_ended += mk_streams_end_exchanges(r->module);
 }
 

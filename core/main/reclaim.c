@@ -50,9 +50,8 @@ static bool take_turn(_Atomic mk_usec *next, mk_usec later)
 }
 
 /* Freed memory counts as used until the allocator gives it back. That locks each of its arenas in turn. */
-static void give_back(struct mk_job *j, void *thread_data)
+static void give_back(struct mk_job *, void *)
 {
-	(void)j, (void)thread_data;
 	mk_memory_trim(0);
 }
 
@@ -66,9 +65,8 @@ static void trim(struct mk_job *j, void *thread_data)
 	next_trim = began + rest + TRIM_REST * (mk_now_usec() - began);
 }
 
-static void read_cgroup(struct mk_job *j, void *thread_data)
+static void read_cgroup(struct mk_job *, void *)
 {
-	(void)j, (void)thread_data;
 	mk_memory_read_cgroup();
 	mk_memory_measure();
 	next_cgroup = mk_now_usec() + (mk_memory_limit_is_from_cgroup() ? CGROUP_USEC : NO_LIMIT_USEC);
@@ -124,9 +122,8 @@ static void on_measured(void)
 static _Thread_local struct { struct mk_wtimer timer; mk_usec last; uint32_t logins; } burst;
 static _Atomic unsigned workers_in_burst;
 
-static void on_burst_end(struct mk_wtimer *t)
+static void on_burst_end(struct mk_wtimer *)
 {
-	(void)t;
 	burst.logins = 0;
 	mk_records_rest();
 	mk_out_free_spares();

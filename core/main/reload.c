@@ -46,13 +46,8 @@ static void reload_domains(const struct mk_config *old, const struct mk_config *
 	}
 }
 
-static void no_line(void *arg, const char *s, const char *f, const char *t, const char *n)
+static void no_line(void *, const char *, const char *, const char *, const char *)
 {
-	(void)arg;
-	(void)s;
-	(void)f;
-	(void)t;
-	(void)n;
 }
 
 /* A host type can't be removed while domains added at run time use it. The file doesn't name those. */
@@ -254,10 +249,9 @@ static void report_secrets(const struct mk_config_backend *now, const struct lin
 	mk_arena_free(&a);
 }
 
-static void note_outage(void *is_down, const char *name, const char *plugin, bool healthy, unsigned queued,
-	unsigned threads)
+static void note_outage(void *is_down, const char *, const char *, bool healthy, unsigned,
+	unsigned)
 {
-	(void)name, (void)plugin, (void)queued, (void)threads;
 	*(bool *)is_down |= !healthy;
 }
 

@@ -145,9 +145,8 @@ int mk_restore_read_config(const char *path, struct mk_diag *d, struct mk_config
 	return r;
 }
 
-static bool is_volatile(const void *arg, const struct mk_store_backend *b)
+static bool is_volatile(const void *, const struct mk_store_backend *b)
 {
-	(void)arg;
 	return !(b->caps & MK_CAP_DURABLE);
 }
 

@@ -58,14 +58,13 @@ void mk_retention_load(struct mk_store *st)
 }
 
 /* After a failure, the next tick tries again. */
-static void store(struct mk_job *j, void *st)
+static void store(struct mk_job *, void *st)
 {
 	const struct mk_retention own = mk_retention_get();
 	const struct mk_value row[] = { mk_textz("*"), mk_int(own.time_ms), mk_int(own.leap_ms),
 		mk_int(own.waited_ms) };
 	struct mk_retention found;
 
-	(void)j;
 	if (own.leap_ms != 0 && read_row(st, &found) == MK_STORE_OK && found.leap_ms == 0 &&
 	    found.time_ms != stored.time_ms)
 		mk_retention_set(stored = found);
@@ -89,18 +88,16 @@ static void log_change(const struct mk_retention *own)
 
 static void tick(struct mk_wtimer *t);
 
-static void await_tick(struct mk_job *j)
+static void await_tick(struct mk_job *)
 {
-	(void)j;
 	mk_wtimer_start(&timer, TICK_MS, tick);
 }
 
-static void tick(struct mk_wtimer *t)
+static void tick(struct mk_wtimer *)
 {
 	const struct mk_retention own = mk_retention_get();
 	const bool is_waiting = own.leap_ms != 0;
 
-	(void)t;
 	if (is_waiting != was_waiting)
 		log_change(&own);
 	was_waiting = is_waiting;
@@ -111,9 +108,8 @@ static void tick(struct mk_wtimer *t)
 		await_tick(NULL);
 }
 
-static void begin(struct mk_worker *w, void *arg)
+static void begin(struct mk_worker *w, void *)
 {
-	(void)arg;
 	if (w->index == 0)
 		tick(NULL);
 }

@@ -151,9 +151,8 @@ static void exit_if_asked(void)
 	_exit(0);
 }
 
-static void *stand_in(void *arg)
+static void *stand_in(void *)
 {
-	(void)arg;
 	pthread_mutex_lock(&lock);
 	while (start.has_thread)
 		if (!mk_cond_wait(&ended, &lock, mk_now_usec() + POLL_USEC) && start.step != NULL) {

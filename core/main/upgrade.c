@@ -420,9 +420,8 @@ static bool rest_after_repairs(void)
 	}
 }
 
-static void give_listener(void *arg, const char *address, uint16_t port, const int *fd, unsigned n)
+static void give_listener(void *, const char *address, uint16_t port, const int *fd, unsigned n)
 {
-	(void)arg;
 	for (unsigned i = 0; i < n; i += MK_WORD_FDS)
 		mk_say(upgrade.fd, MK_WORD_LISTENER, port, address, fd + i,
 			n - i < MK_WORD_FDS ? n - i : MK_WORD_FDS);
@@ -582,9 +581,8 @@ bool mk_upgrade_look(void)
 
 /* ---- the end of the old program -------------------------------------------------------- */
 
-static void part(struct mk_worker *w, void *arg)
+static void part(struct mk_worker *, void *)
 {
-	(void)w, (void)arg;
 	mk_streams_handed_over();
 }
 

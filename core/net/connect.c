@@ -110,14 +110,13 @@ static void too_late(struct mk_wtimer *t)
 		tell(r, -ETIMEDOUT, 0);
 }
 
-static void on_event(struct mk_watch *w, unsigned what)
+static void on_event(struct mk_watch *w, unsigned)
 {
 	struct attempt *a = MK_CONTAINER(w, struct attempt, watch);
 	struct mk_reach *r = a->reach;
 	socklen_t n = sizeof r->error;
 	int fd = w->fd;
 
-	(void)what;
 	if (getsockopt(fd, SOL_SOCKET, SO_ERROR, &r->error, &n) == 0 && r->error == 0) {
 		mk_watch_set(w, 0);
 		mk_socket_untrack(w);
@@ -133,9 +132,8 @@ static void on_event(struct mk_watch *w, unsigned what)
 			tell(r, -r->error, 0);
 }
 
-static struct mk_consumer consumer(struct mk_watch *w)
+static struct mk_consumer consumer(struct mk_watch *)
 {
-	(void)w;
 	return (struct mk_consumer){ .kind = MK_CONSUMER_CONNECTING };
 }
 

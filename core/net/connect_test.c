@@ -117,11 +117,10 @@ static const struct {
 	{ REFUSES, REFUSES, -1 },
 };
 
-static void test_the_first_that_answers_is_used(void **state)
+static void test_the_first_that_answers_is_used(void **)
 {
 	static const char *const addresses[] = { "::1", "127.0.0.1" };
 
-	(void)state;
 	for (size_t i = 0; i < 2 * sizeof cases / sizeof *cases; i++) {
 		const struct place p[] = { place_new(addresses[i % 2], cases[i / 2].first),
 			place_new(addresses[1 - i % 2], cases[i / 2].second) };
@@ -144,22 +143,20 @@ static void test_the_first_that_answers_is_used(void **state)
 	}
 }
 
-static void test_nothing_comes_back(void **state)
+static void test_nothing_comes_back(void **)
 {
 	const struct place p = place_new("127.0.0.1", HANGS);
 	struct wish w = { .at = { p.at }, .n = 1, .last_ms = 1 };
 
-	(void)state;
 	reach(&w);
 	assert_int_equal(w.fd, -ETIMEDOUT);
 	place_free(&p);
 }
 
-static void test_what_is_no_address(void **state)
+static void test_what_is_no_address(void **)
 {
 	struct wish w = { .at = { { "127.0.0.1", 1 }, { "localhost", 5269 } }, .n = 2, .last_ms = 1 };
 
-	(void)state;
 	reach(&w);
 	assert_int_equal(w.begun, -MK_EINVAL);
 	w = (struct wish){ .at = { { "127.0.0.1", 0 } }, .n = 1, .last_ms = 1 };
@@ -167,15 +164,13 @@ static void test_what_is_no_address(void **state)
 	assert_int_equal(w.begun, -MK_EINVAL);
 }
 
-static int group_setup(void **state)
+static int group_setup(void **)
 {
-	(void)state;
 	return mk_workers_start(1, NULL, NULL);
 }
 
-static int group_teardown(void **state)
+static int group_teardown(void **)
 {
-	(void)state;
 	mk_workers_stop();
 	return 0;
 }

@@ -139,11 +139,10 @@ struct mk_aside {
 static struct mk_pool *pool;
 static pthread_mutex_t pool_lock = PTHREAD_MUTEX_INITIALIZER;
 
-static void aside_run(struct mk_job *j, void *thread_data)
+static void aside_run(struct mk_job *j, void *)
 {
 	struct mk_aside *a = MK_CONTAINER(j, struct mk_aside, job);
 
-	(void)thread_data;
 	a->result = mk_tls_handshake(a->tls);
 	mk_tls_leave(a->tls);
 }

@@ -112,12 +112,11 @@ static void visit(unsigned worker, void (*fn)(struct mk_msg *m))
 }
 
 /* A node that is full of ordinary users must not count them again for each new client. */
-static void finish(struct mk_wtimer *t)
+static void finish(struct mk_wtimer *)
 {
 	bool helped = state.evicted > state.wanted / 4;
 	mk_usec rest = helped ? 0 : REST_FACTOR * state.counting_usec;
 
-	(void)t;
 	mk_metric_bump(metric_evicted, state.evicted);
 	mk_consumers_free(&state.counts);
 	atomic_store(&rest_until, mk_self->now + (rest < REST_MAX_USEC ? rest : REST_MAX_USEC));
@@ -137,9 +136,8 @@ static void evict(struct mk_wtimer *t)
 }
 
 /* By a timer, because none runs while an upgrade hands the sockets over. */
-static void evict_soon(struct mk_msg *m)
+static void evict_soon(struct mk_msg *)
 {
-	(void)m;
 	mk_wtimer_start_exact(&state.timer, 1, evict);
 }
 

@@ -165,11 +165,10 @@ struct search {
 	struct mk_buf others;          /* the names that the owner does declare */
 };
 
-static void compare(void *arg, const struct mk_workaround *w, size_t index)
+static void compare(void *arg, const struct mk_workaround *w, size_t)
 {
 	struct search *s = arg;
 
-	(void)index;
 	s->is_found |= mk_streq(w->name, s->name);
 	if (is_named_after(w->name, s->owner))
 		mk_buf_printf(&s->others, "%s%s", s->others.n != 0 ? ", " : "", w->name);

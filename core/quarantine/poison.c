@@ -143,14 +143,13 @@ static int store_new(struct mk_store *st)
 
 static bool has_expired(const struct mk_row *r) { return mk_retention_ms() - r->v[CRASHED].as.i > KEEP_MS; }
 
-static int synchronize(struct mk_inst *i, struct mk_store *st, const char *key)
+static int synchronize(struct mk_inst *, struct mk_store *st, const char *)
 {
 	const struct mk_range all = { .size = sizeof all, .limit = 10000 };
 	const struct mk_value scope = mk_textz("*");
 	int stored = store_new(st);
 	struct mk_rows rows;
 
-	(void)i, (void)key;
 	if (mk_query(st, &mk_poison_table, &scope, &all, &rows) != MK_STORE_OK)
 		return -MK_EAGAIN;
 	pthread_mutex_lock(&lock);
@@ -206,11 +205,10 @@ int mk_poison_remove(struct mk_store *st, uint64_t message)
 }
 
 /* Without a key: a node has come up, perhaps after a crash of which this one has not heard. */
-static void on_invalidation(struct mk_inst *i, struct mk_str key)
+static void on_invalidation(struct mk_inst *, struct mk_str key)
 {
 	uint64_t bytes;
 
-	(void)i;
 	if (key.n == sizeof bytes) {
 		memcpy(&bytes, key.p, sizeof bytes);
 		forget(le64toh(bytes));

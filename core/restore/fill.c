@@ -197,9 +197,8 @@ static int put_notes(struct filling *f)
 	return r;
 }
 
-static bool is_durable(const void *arg, const struct mk_store_backend *b)
+static bool is_durable(const void *, const struct mk_store_backend *b)
 {
-	(void)arg;
 	return (b->caps & MK_CAP_DURABLE) != 0;
 }
 

@@ -41,9 +41,8 @@ static bool is_missing(const char *path)
 	return lstat(path, &st) < 0 && (errno == ENOENT || errno == ENOTDIR);
 }
 
-static int remove_one(const char *path, const struct stat *st, int type, struct FTW *at)
+static int remove_one(const char *path, const struct stat *, int, struct FTW *)
 {
-	(void)st, (void)type, (void)at;
 	return remove(path);
 }
 

@@ -195,9 +195,8 @@ int mk_rooms_accept(struct mk_store *st)
 	return r;
 }
 
-static void ignore(void *arg, const struct mk_archive_entry *e)
+static void ignore(void *, const struct mk_archive_entry *)
 {
-	(void)arg, (void)e;
 }
 
 /* 1, 0 or an error. */

@@ -158,9 +158,8 @@ static void update_plugin(struct mk_inst *i)
 		atomic_store(&i->conf, values);
 }
 
-void mk_delay_update_plugins(void *unused)
+void mk_delay_update_plugins(void *)
 {
-	(void)unused;
 	pthread_mutex_lock(&lock);
 	MK_LIST_EACH(m, &mk_modules)
 		MK_LIST_EACH(n, &MK_CONTAINER(m, struct mk_module, node)->insts)

@@ -42,7 +42,7 @@ int64_t mk_first_copy(const struct mk_stanza *s, const struct mk_jid *to)
 	return 0;
 }
 
-static void ended(struct mk_event *e, enum mk_verdict v) { (void)e, (void)v; }
+static void ended(struct mk_event *, enum mk_verdict) { }
 
 void mk_accepted(const struct mk_event *done, const struct mk_jid *to, const struct mk_dispatch *d)
 {

@@ -87,11 +87,10 @@ struct load {
 #define REPLAY_AGAIN_MS 1000
 static _Thread_local struct { struct mk_list parcels; struct mk_wtimer timer; } postponed;
 
-static void replay_again(struct mk_wtimer *t)
+static void replay_again(struct mk_wtimer *)
 {
 	struct mk_list *n;
 
-	(void)t;
 	while ((n = mk_list_pop(&postponed.parcels)) != NULL)
 		mk_route_again(MK_CONTAINER(n, struct mk_parcel, task.node));
 }

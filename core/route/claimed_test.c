@@ -11,9 +11,8 @@
 #include "route/route.h"
 
 static uint32_t thing_slot;
-static void thing_ends(void *data)
+static void thing_ends(void *)
 {
-	(void)data;
 	note("ends");
 }
 static int load_things(struct mk_module *m)
@@ -23,22 +22,19 @@ static int load_things(struct mk_module *m)
 	return mk_slot_register(m, &slot, &thing_slot);
 }
 static _Atomic unsigned worker_stops;
-static void worker_stop(struct mk_inst *i)
+static void worker_stop(struct mk_inst *)
 {
-	(void)i;
 	worker_stops++;
 }
 PLUGIN(things, "things", .load = load_things, .worker_stop = worker_stop);
 
-static bool needs_load(struct mk_inst *i, struct mk_entity *e, const struct mk_stanza *s)
+static bool needs_load(struct mk_inst *, struct mk_entity *e, const struct mk_stanza *s)
 {
-	(void)i;
 	return mk_entity_slot_peek(e, thing_slot) == NULL && mk_stanza_kind(s) != MK_PRESENCE;
 }
-static int load(struct mk_inst *i, struct mk_store *st, const struct mk_jid *bare,
+static int load(struct mk_inst *, struct mk_store *st, const struct mk_jid *bare,
 	const struct mk_stanza *s, void **state_out)
 {
-	(void)i;
 	mk_assert(st != NULL);
 	gate_pass();
 	note("load:%s", mk_stanza_id(s));
@@ -50,9 +46,8 @@ static int load(struct mk_inst *i, struct mk_store *st, const struct mk_jid *bar
 	}
 	return 0;
 }
-static void loaded(struct mk_inst *i, struct mk_entity *e, void *state)
+static void loaded(struct mk_inst *, struct mk_entity *e, void *state)
 {
-	(void)i;
 	note("loaded");
 	if (state != NULL)
 		*(size_t *)mk_entity_slot(e, thing_slot) = *(size_t *)state;
@@ -64,25 +59,22 @@ static void say(const char *what, struct mk_entity *e, const struct mk_stanza *s
 
 	note("%s:%s:%d", what, mk_stanza_id(s), n != NULL ? (int)*n : e != NULL ? 0 : -1);
 }
-static enum mk_verdict to_thing(struct mk_inst *i, struct mk_ev_stanza *ev)
+static enum mk_verdict to_thing(struct mk_inst *, struct mk_ev_stanza *ev)
 {
-	(void)i;
 	say("stanza", ev->entity, ev->stanza);
 	return MK_DONE;
 }
-static enum mk_verdict thing_iq(struct mk_inst *i, struct mk_iq_req *r)
+static enum mk_verdict thing_iq(struct mk_inst *, struct mk_iq_req *r)
 {
-	(void)i;
 	say("iq", mk_iq_entity(r), mk_iq_stanza(r));
 	mk_iq_result(r, NULL);
 	return MK_DONE;
 }
 /* <x node='name'/> */
-static struct mk_str named(struct mk_inst *i, const struct mk_stanza *s)
+static struct mk_str named(struct mk_inst *, const struct mk_stanza *s)
 {
 	const struct mk_elem *x = mk_elem_first(mk_stanza_elem(s));
 
-	(void)i;
 	return x != NULL ? mk_strz(mk_elem_attr(x, "node")) : MK_STR_NONE;
 }
 static int claims(struct mk_inst *i)
@@ -103,12 +95,11 @@ static int claims(struct mk_inst *i)
 	return r;
 }
 
-static void test_a_state_is_loaded_before_it_is_used(void **state)
+static void test_a_state_is_loaded_before_it_is_used(void **)
 {
 	struct client a = client_new("a", "a@example.org", "r");
 	struct mk_inst *i = things(claims);
 
-	(void)state;
 	bind_begin(&a);
 	expect_trail("a=r");
 	/* Once, and what comes meanwhile waits in order. */
@@ -144,22 +135,20 @@ static void test_a_state_is_loaded_before_it_is_used(void **state)
 }
 
 /* When no worker knows the claim any more. */
-static void *open_late(void *arg)
+static void *open_late(void *)
 {
-	(void)arg;
 	until(worker_stops == 2);
 	gate_set(false);
 	return NULL;
 }
 
-static void test_an_instance_that_stops_gets_its_state_first(void **state)
+static void test_an_instance_that_stops_gets_its_state_first(void **)
 {
 	struct client a = client_new("a", "a@example.org", "r");
 	struct mk_jid *cup = jid("cup@things.example.org");
 	struct mk_inst *i = things(claims);
 	pthread_t opener;
 
-	(void)state;
 	bind_begin(&a);
 	expect_trail("a=r");
 	gate_set(true);
@@ -176,7 +165,7 @@ static void test_an_instance_that_stops_gets_its_state_first(void **state)
 	client_end(&a);
 }
 
-static void test_a_claim_names_entities_without_an_address(void **state)
+static void test_a_claim_names_entities_without_an_address(void **)
 {
 	struct client a = client_new("a", "a@example.org", "r"), b = client_new("b", "b@example.org", "r");
 	struct mk_jid *service = jid("things.example.org");
@@ -184,7 +173,6 @@ static void test_a_claim_names_entities_without_an_address(void **state)
 		*red = mk_claim_entity(service, MK_STR("red"));
 	struct mk_inst *i = things(claims);
 
-	(void)state;
 	bind_begin(&a);
 	expect_trail("a=r");
 	bind_begin(&b);
@@ -212,9 +200,8 @@ static void test_a_claim_names_entities_without_an_address(void **state)
 	client_end(&b);
 }
 
-static enum mk_verdict to_gateway(struct mk_inst *i, struct mk_ev_stanza *ev)
+static enum mk_verdict to_gateway(struct mk_inst *, struct mk_ev_stanza *ev)
 {
-	(void)i;
 	note("gateway:%s:%s", mk_stanza_id(ev->stanza), mk_jid_full(ev->to));
 	return MK_DONE;
 }
@@ -241,7 +228,7 @@ static int opens_and_fails(struct mk_inst *i)
 	return open_name(i, "early.example.org") == 0 ? -MK_EIO : 0;
 }
 
-static void test_a_name_is_claimed_while_the_plugin_runs(void **state)
+static void test_a_name_is_claimed_while_the_plugin_runs(void **)
 {
 	static const char *const names[] = { "b.example.org", "a.example.org", "c.example.org" };
 	struct client a = client_new("a", "a@example.org", "r");
@@ -249,7 +236,6 @@ static void test_a_name_is_claimed_while_the_plugin_runs(void **state)
 	struct mk_jid *at = jid("romeo@irc.example.org"), *none = jid("x@irc.example.net");
 	char xml[128], words[64];
 
-	(void)state;
 	bind_begin(&a);
 	expect_trail("a=r");
 	send_from(&a, "<message to='romeo@irc.example.org' id='1'/>");
@@ -289,13 +275,12 @@ static void test_a_name_is_claimed_while_the_plugin_runs(void **state)
 	client_end(&a);
 }
 
-static void test_a_name_belongs_to_one(void **state)
+static void test_a_name_belongs_to_one(void **)
 {
 	struct mk_inst *i = things(claims_and_opens);
 	struct mk_diag d = { 0 };
 	struct mk_inst *second = NULL;
 
-	(void)state;
 	assert_int_equal(open_name(i, "early.example.org"), -MK_EEXIST);
 	assert_int_equal(open_name(i, "things.example.org"), -MK_EEXIST);
 	assert_int_equal(open_name(i, "example.org"), -MK_EEXIST);
@@ -317,15 +302,14 @@ static void test_a_name_belongs_to_one(void **state)
 	stop(i);
 }
 
-static enum mk_verdict to_kept(struct mk_inst *i, struct mk_ev_stanza *ev)
+static enum mk_verdict to_kept(struct mk_inst *, struct mk_ev_stanza *ev)
 {
-	(void)i;
 	*(size_t *)mk_entity_slot(ev->entity, thing_slot) = 1;
 	note("kept:%s", mk_stanza_id(ev->stanza));
 	return MK_DONE;
 }
 
-static void test_a_global_plugin_claims_any_name(void **state)
+static void test_a_global_plugin_claims_any_name(void **)
 {
 	const struct mk_claim c = { .size = sizeof c, .host = "irc.example.net", .stanza = to_kept };
 	struct client a = client_new("a", "a@example.org", "r");
@@ -333,7 +317,6 @@ static void test_a_global_plugin_claims_any_name(void **state)
 	struct mk_diag d = { 0 };
 	struct mk_inst *i = NULL;
 
-	(void)state;
 	bind_begin(&a);
 	expect_trail("a=r");
 	things_registers = claims_nothing;
@@ -354,7 +337,7 @@ static void test_a_global_plugin_claims_any_name(void **state)
 	client_end(&a);
 }
 
-static void test_a_label_below_all_domains_is_claimed(void **state)
+static void test_a_label_below_all_domains_is_claimed(void **)
 {
 	struct mk_claim c = { .size = sizeof c, .host = "IRC.@HOST@", .stanza = to_gateway,
 		.host_type = "nobody's" };
@@ -363,7 +346,6 @@ static void test_a_label_below_all_domains_is_claimed(void **state)
 	struct mk_diag d = { 0 };
 	struct mk_inst *i = NULL;
 
-	(void)state;
 	bind_begin(&a);
 	expect_trail("a=r");
 	things_registers = claims_nothing;
@@ -389,14 +371,13 @@ static void test_a_label_below_all_domains_is_claimed(void **state)
 	client_end(&a);
 }
 
-static void test_an_address_of_a_user_is_claimed(void **state)
+static void test_an_address_of_a_user_is_claimed(void **)
 {
 	struct client a = client_new("a", "a@example.org", "r"),
 		help = client_new("h", "help@example.org", "r");
 	struct mk_jid *at = jid("help@example.org");
 	struct mk_inst *i = things(claims_nothing);
 
-	(void)state;
 	bind_begin(&a);
 	expect_trail("a=r");
 	bind_begin(&help);
@@ -426,9 +407,8 @@ static void test_an_address_of_a_user_is_claimed(void **state)
 	client_end(&help);
 }
 
-static enum mk_verdict to_elsewhere(struct mk_inst *i, struct mk_ev_stanza *ev)
+static enum mk_verdict to_elsewhere(struct mk_inst *, struct mk_ev_stanza *ev)
 {
-	(void)i;
 	(*(size_t *)mk_entity_slot(ev->entity, thing_slot))++;
 	note("%s:%zu:%s:%s", mk_stanza_id(ev->stanza),
 		*(size_t *)mk_entity_slot(ev->entity, thing_slot),
@@ -439,7 +419,7 @@ static enum mk_verdict to_elsewhere(struct mk_inst *i, struct mk_ev_stanza *ev)
 	return MK_FAIL;
 }
 
-static void test_what_is_elsewhere_is_claimed(void **state)
+static void test_what_is_elsewhere_is_claimed(void **)
 {
 	const struct mk_claim c = { .size = sizeof c, .host = MK_CLAIM_ELSEWHERE,
 		.stanza = to_elsewhere };
@@ -448,7 +428,6 @@ static void test_what_is_elsewhere_is_claimed(void **state)
 	struct mk_jid *romeo = jid("romeo@example.net/x"), *below = jid("x@other.example.org");
 	struct mk_diag d = { 0 };
 
-	(void)state;
 	bind_begin(&a);
 	expect_trail("a=r");
 	bind_begin(&b);
@@ -491,35 +470,32 @@ static void test_what_is_elsewhere_is_claimed(void **state)
 }
 
 /* Another node, as far as this one knows: it has all things that are called far. */
-static void take(struct mk_away *away, struct mk_parcel *p)
+static void take(struct mk_away *, struct mk_parcel *p)
 {
-	(void)away;
 	note("away:%s:%s", mk_stanza_id(p->stanza), mk_jid_full(mk_parcel_entity(p)));
 	if (strcmp(mk_stanza_id(p->stanza), "lost") == 0)
 		mk_bounce_from(p->stanza, p->to, MK_ERR_REMOTE_SERVER_TIMEOUT, NULL);
 	mk_parcel_free(p);
 }
-static struct mk_away *away_of(const struct mk_jid *entity, unsigned hops)
+static struct mk_away *away_of(const struct mk_jid *entity, unsigned)
 {
 	static struct mk_away other = { take };
 
-	(void)hops;
 	return mk_str_eqz(mk_jid_local(entity), "far") ? &other : NULL;
 }
-static void ignore_entity(const struct mk_jid *bare) { (void)bare; }
-static void ignore_job(const struct mk_jid *bare, bool is_held) { (void)bare, (void)is_held; }
-static int no_claim(const struct mk_jid *j) { (void)j; return MK_CLAIMED_NOWHERE; }
-static bool no_replay(const struct mk_jid *bare) { (void)bare; return false; }
+static void ignore_entity(const struct mk_jid *) { }
+static void ignore_job(const struct mk_jid *, bool) { }
+static int no_claim(const struct mk_jid *) { return MK_CLAIMED_NOWHERE; }
+static bool no_replay(const struct mk_jid *) { return false; }
 static const struct mk_cluster_ops cluster = { .route_to_home = away_of, .entity_kept = ignore_entity,
 	.entity_held = ignore_job, .entity_ended = ignore_entity, .find_claim = no_claim,
 	.session_failover_awaits_replay = no_replay };
 
-static void test_a_thing_lives_at_another_node(void **state)
+static void test_a_thing_lives_at_another_node(void **)
 {
 	struct client a = client_new("a", "a@example.org", "r");
 	struct mk_inst *i = things(claims);
 
-	(void)state;
 	bind_begin(&a);
 	expect_trail("a=r");
 	mk_cluster = &cluster;
@@ -551,13 +527,12 @@ static void send_number(int64_t number, const struct mk_jid *from, const struct 
 	mk_send_once(s, to);
 	mk_stanza_unref(&s);
 }
-static void test_who_has_a_message_does_not_get_it_again(void **state)
+static void test_who_has_a_message_does_not_get_it_again(void **)
 {
 	struct client a = client_new("a", "a@example.org", "r"), b = client_new("b", "b@example.org", "r");
 	struct mk_jid *room = jid("cup@things.example.org"), *to_a = jid("a@example.org/r"),
 		*to_b = jid("b@example.org/r");
 
-	(void)state;
 	bind_begin(&a);
 	expect_trail("a=r");
 	bind_begin(&b);

@@ -298,11 +298,10 @@ static enum mk_store_status retract(struct mk_store *st, const struct mk_retract
 	return err == 0 ? MK_STORE_OK : MK_STORE_RETRY;
 }
 
-static bool find_retracting(struct mk_inst *i, const void *fns, void *is_found)
+static bool find_retracting(struct mk_inst *, const void *fns, void *is_found)
 {
 	const struct mk_copy_holder *h = fns;
 
-	(void)i;
 	*(bool *)is_found |= (h->reasons & (MK_DELETE_RETRACTED | MK_DELETE_RETRACTED_ABSENT)) != 0;
 	return true;
 }

@@ -229,9 +229,8 @@ void mk_send_incoming(struct mk_stanza **s)
 	*s = NULL;
 }
 
-static void arrive_again(struct mk_parcel *p, struct mk_entity *e)
+static void arrive_again(struct mk_parcel *p, struct mk_entity *)
 {
-	(void)e;
 	run_in_order(p, MK_HOOK_s2s_in);
 }
 

@@ -222,9 +222,8 @@ static void marker_unref(struct marker *m)
 		mk_free(m);
 }
 
-static void on_reached(struct mk_parcel *p, struct mk_entity *e)
+static void on_reached(struct mk_parcel *p, struct mk_entity *)
 {
-	(void)e;
 	pthread_mutex_lock(&lock);
 	marker_unref(p->data);
 	pthread_cond_broadcast(&reached);

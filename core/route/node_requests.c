@@ -30,9 +30,8 @@ static _Atomic uint32_t pending;       /* requests of all workers, and of peers 
 
 uint32_t mk_nodes_pending(void) { return atomic_load(&pending); }
 
-static bool id_eq(const struct mk_map_node *n, const void *key, size_t key_n)
+static bool id_eq(const struct mk_map_node *n, const void *key, size_t)
 {
-	(void)key_n;
 	return MK_CONTAINER(n, struct request, by_id)->id == *(const uint32_t *)key;
 }
 
@@ -185,12 +184,11 @@ static void refuse_questions(void)
 }
 
 /* Cancels only the requests that exist now: their callbacks may make new ones. */
-static void cancel_requests(struct mk_worker *worker, void *arg)
+static void cancel_requests(struct mk_worker *, void *)
 {
 	uint32_t last = here.last;
 	bool is_found = true;
 
-	(void)worker, (void)arg;
 	while (is_found) {
 		is_found = false;
 		MK_LIST_EACH(n, &here.all) {

@@ -55,9 +55,8 @@ static bool is_due(const struct mk_parcel *p)
 	        (mk_errand_of(p) == MK_ERRAND_REDELIVER && mk_may_be_retracted(p->to, mk_stanza_uid(s))));
 }
 
-static bool is_any(const struct mk_elem *e, void *arg)
+static bool is_any(const struct mk_elem *, void *)
 {
-	(void)e, (void)arg;
 	return true;
 }
 

@@ -91,11 +91,10 @@ static void on_released(struct mk_task *t)
 	mk_wait_end(&r->wait, r);
 }
 
-static void tell_replicated(struct mk_inst *i, void *answer, void *data)
+static void tell_replicated(struct mk_inst *i, void *, void *data)
 {
 	const struct replication *r = data;
 
-	(void)answer;
 	r->done(i, r->data);
 }
 

@@ -57,9 +57,8 @@ static bool is_for(const struct service *s, const struct mk_row *row)
 
 /* ---- at the start ---------------------------------------------------------------------------- */
 
-static void note_table(void *arg, const char *table)
+static void note_table(void *, const char *table)
 {
-	(void)arg;
 	for (size_t k = 0; k < MK_IN_OTHER_COPIES; k++)
 		if (strncmp(table, services[k].name, strlen(services[k].name)) == 0)
 			services[k].has_table = true;
@@ -138,9 +137,8 @@ void mk_retraction_postpone(const struct mk_ev_stanza *ev, const struct mk_retra
 	postpone(ev, r, &services[where], services[where].name);
 }
 
-static bool note_running(struct mk_inst *giver, const void *fns, void *is_running)
+static bool note_running(struct mk_inst *, const void *, void *is_running)
 {
-	(void)giver, (void)fns;
 	*(bool *)is_running = true;
 	return false;
 }

@@ -45,9 +45,8 @@ static void end(struct sending *x, uint16_t error, const char *text)
 	mk_free(x);
 }
 
-static void on_kept(struct mk_inst *i, bool is_kept, void *data)
+static void on_kept(struct mk_inst *, bool is_kept, void *data)
 {
-	(void)i;
 	end(data, is_kept ? 0 : MK_ERR_SERVICE_UNAVAILABLE, NULL);
 }
 
@@ -174,11 +173,10 @@ struct lookup {
 	void *data;
 };
 
-static void lookup_run(struct mk_inst *i, struct mk_store *st, void *data)
+static void lookup_run(struct mk_inst *, struct mk_store *st, void *data)
 {
 	struct lookup *l = data;
 
-	(void)i;
 	l->has_owner = mk_address_has_owner(st, l->stanza->from);
 }
 
@@ -247,11 +245,10 @@ static void errand_leave(struct errand *x)
 	mk_free(x);
 }
 
-static void errand_done(struct mk_inst *i, uint16_t error, const char *text, void *data)
+static void errand_done(struct mk_inst *, uint16_t error, const char *text, void *data)
 {
 	struct errand *x = data;
 
-	(void)i;
 	pthread_mutex_lock(&x->lock);
 	x->error = error;
 	x->text = text != NULL ? mk_strdup(text) : NULL;
@@ -261,12 +258,11 @@ static void errand_done(struct mk_inst *i, uint16_t error, const char *text, voi
 	errand_leave(x);
 }
 
-static void errand_run(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *bare, void *data)
+static void errand_run(struct mk_inst *i, struct mk_entity *, const struct mk_jid *, void *data)
 {
 	struct errand *x = data;
 	struct mk_stanza *s = x->stanza;
 
-	(void)e, (void)bare;
 	x->stanza = NULL;
 	send_as(i, &s, NULL, x->needs_client, !x->needs_client, errand_done, x);
 }
@@ -398,30 +394,27 @@ static void check_end(struct check *c, bool is_dropped)
 	pthread_mutex_unlock(&checks_lock);
 }
 
-static void check_run(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *bare, void *data)
+static void check_run(struct mk_inst *, struct mk_entity *, const struct mk_jid *, void *data)
 {
-	(void)i, (void)e, (void)bare;
 	check_end(data, false);
 }
 
 static void check_drop(void *data) { check_end(data, true); }
 
-static void check_answered(struct mk_inst *i, const struct mk_stanza *answer, void *data)
+static void check_answered(struct mk_inst *, const struct mk_stanza *answer, void *data)
 {
-	(void)i;
 	check_end(data, answer == NULL);
 }
 
 /* At the sender's home. Any request gets an answer. This one follows the message, so its answer follows a
  * refusal. */
-static void check_ask(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *bare, void *data)
+static void check_ask(struct mk_inst *i, struct mk_entity *, const struct mk_jid *, void *data)
 {
 	enum { ANSWER_MS = 20 * 1000 };
 	struct check *c = data;
 	struct mk_jid *room = mk_jid_to_bare(c->to);
 	struct mk_stanza *request = mk_stanza_new(MK_IQ, "get", c->from, room);
 
-	(void)e, (void)bare;
 	mk_elem_add(mk_stanza_root(request), "handled", "urn:meerkat:handled");
 	mk_iq_ask(i, &request, ANSWER_MS, check_answered, c);
 	mk_jid_unref(&room);

@@ -87,9 +87,8 @@ static const char *limit_name(void)
 
 /* ---- the table ---------------------------------------------------------------------- */
 
-static bool is_of(const struct mk_map_node *n, const void *session, size_t size)
+static bool is_of(const struct mk_map_node *n, const void *session, size_t)
 {
-	(void)size;
 	return MK_CONTAINER(n, struct backlog, node)->session == session;
 }
 

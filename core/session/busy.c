@@ -31,9 +31,8 @@ struct table {
 static _Thread_local struct table *table;
 static _Thread_local struct { unsigned depth; struct mk_jid *who; int64_t began, stanzas; } now;
 
-static bool person_eq(const struct mk_map_node *n, const void *key, size_t key_n)
+static bool person_eq(const struct mk_map_node *n, const void *key, size_t)
 {
-	(void)key_n;
 	return mk_jid_bare_eq(MK_CONTAINER(n, struct person, node)->jid, key);
 }
 

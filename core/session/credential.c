@@ -136,9 +136,8 @@ static void end_sessions(const struct question *q)
 	mk_entity_unkeep(e);
 }
 
-static void batch_run(struct mk_inst *i, struct mk_store *st, void *batch)
+static void batch_run(struct mk_inst *, struct mk_store *st, void *batch)
 {
-	(void)i;
 	for (struct batch *b = batch; b->answered < b->n; b->answered++) {
 		int r = mk_credential_check(st, b->question[b->answered]->user, b->question[b->answered]->id);
 
@@ -149,11 +148,10 @@ static void batch_run(struct mk_inst *i, struct mk_store *st, void *batch)
 }
 
 /* The question that has failed goes last, so that it does not block the others. */
-static void batch_done(struct mk_inst *i, void *batch)
+static void batch_done(struct mk_inst *, void *batch)
 {
 	struct batch *b = batch;
 
-	(void)i;
 	for (unsigned k = 0; k < b->n; k++) {
 		if (k >= b->answered)
 			enqueue(b->question[k]->user, b->question[k]->id, k > b->answered);
@@ -166,19 +164,17 @@ static void batch_done(struct mk_inst *i, void *batch)
 	mk_free(b);
 }
 
-static bool take_first(struct mk_inst *i, const void *fns, void *inst_out)
+static bool take_first(struct mk_inst *i, const void *, void *inst_out)
 {
-	(void)fns;
 	*(struct mk_inst **)inst_out = i;
 	return false;
 }
 
-static void on_timer(struct mk_wtimer *t)
+static void on_timer(struct mk_wtimer *)
 {
 	struct batch *b = mk_alloc(sizeof *b);
 	struct mk_inst *i = NULL;
 
-	(void)t;
 	while (b->n < BATCH && here.questions.count != 0) {
 		struct question *q = b->question[b->n++] = dequeue();
 

@@ -318,9 +318,8 @@ void mk_delivered_unpack(const struct mk_session *s, struct mk_unpack *u)
 	}
 }
 
-static bool end_record(struct mk_map_node *n, void *arg)
+static bool end_record(struct mk_map_node *n, void *)
 {
-	(void)arg;
 	record_free(MK_CONTAINER(n, struct record, node));
 	return true;
 }

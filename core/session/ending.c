@@ -27,11 +27,10 @@ static void end_wait(struct mk_wtimer *t)
 		fn(w->arg);
 }
 
-static void on_turn(struct mk_parcel *p, struct mk_entity *e)
+static void on_turn(struct mk_parcel *p, struct mk_entity *)
 {
 	struct wait *w = p->data;
 
-	(void)e;
 	/* The stanzas are handled. Their answers, and what they have posted to the account, came later. */
 	if (!w->is_second_pass) {
 		w->is_second_pass = true;

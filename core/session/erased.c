@@ -94,13 +94,12 @@ static void announce(const char *name, const struct mk_jid *about, int64_t id)
 		mk_cluster_each(tell_node, &(struct announcement){ name, about, id });
 }
 
-static void on_announcement(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void on_announcement(struct mk_inst *, const struct mk_cluster_msg *m, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
 	int64_t id = 0;
 	int r = mk_parse_int(m->bytes, 1, INT64_MAX, &id);
 
-	(void)i, (void)e;
 	if (q != NULL)
 		mk_cluster_answer(&q, r, MK_STR_NONE);
 	if (r == 0 && mk_streq(m->name, "id-clock")) {
@@ -130,9 +129,8 @@ static void check_clock(struct mk_wtimer *t)
 	mk_wtimer_start(t, CLOCK_CHECK_MS, check_clock);
 }
 
-static void on_node(struct mk_inst *i, enum mk_cluster_event what, int node)
+static void on_node(struct mk_inst *, enum mk_cluster_event what, int node)
 {
-	(void)i;
 	/* A retraction must get a higher id than the messages of the lost node, which are replayed now. */
 	if (what == MK_CLUSTER_LOST)
 		mk_tombstone_now();

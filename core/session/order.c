@@ -57,9 +57,8 @@ static void end(struct mk_parcel *p, bool has_moved)
 	mk_parcel_free(p);
 }
 
-static void arrive(struct mk_parcel *p, struct mk_entity *e)
+static void arrive(struct mk_parcel *p, struct mk_entity *)
 {
-	(void)e;
 	end(p, false);
 }
 

@@ -574,11 +574,10 @@ void mk_entity_inherit(struct mk_entity *e, struct mk_str bytes)
 
 /* ---- serving ------------------------------------------------------------------------ */
 
-static bool go_on(struct mk_session *s, void *arg)
+static bool go_on(struct mk_session *s, void *)
 {
 	uint16_t flags = s->flags;
 
-	(void)arg;
 	mk_worker_note_progress();
 	s->flags &= (uint16_t)~(MK_SES_DAMAGED | MK_SES_ORPHAN);
 	mk_credential_recheck(s->jid, mk_session_credential(s));       /* it may have ended on the way */

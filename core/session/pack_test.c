@@ -80,20 +80,17 @@ static int load_things(struct mk_module *m)
 }
 PLUGIN(keeper, "keeper", .load = load_things);
 
-static void opened(struct mk_inst *i, const struct mk_ev_session *ev)
+static void opened(struct mk_inst *, const struct mk_ev_session *)
 {
-	(void)i, (void)ev;
 	note("open");
 }
-static enum mk_verdict lost(struct mk_inst *i, struct mk_ev_session *ev)
+static enum mk_verdict lost(struct mk_inst *, struct mk_ev_session *)
 {
-	(void)i, (void)ev;
 	note("lost");
 	return MK_NEXT;
 }
-static void closed(struct mk_inst *i, const struct mk_ev_session *ev)
+static void closed(struct mk_inst *, const struct mk_ev_session *)
 {
-	(void)i, (void)ev;
 	note("close");
 }
 static int notes_life(struct mk_inst *i)
@@ -165,9 +162,8 @@ static void try_it(void *arg)
 		t->r = mk_entity_unpack((struct mk_str){ t->p->p, t->p->n }, NULL, 0);
 }
 
-static void go_on(struct mk_worker *w, void *arg)
+static void go_on(struct mk_worker *, void *)
 {
-	(void)w, (void)arg;
 	mk_entities_go_on();
 }
 
@@ -236,12 +232,11 @@ static void close_all(struct trip *t)
 	trail_clear();
 }
 
-static void test_an_entity_is_the_same_again(void **state)
+static void test_an_entity_is_the_same_again(void **)
 {
 	struct trip t = { jid("alice@example.org"), mk_pack_new(true), 0 }, again = t;
 	struct mk_inst *i = keeper(notes_life);
 
-	(void)state;
 	again.p = mk_pack_new(true);
 	may_go = true;
 	for (unsigned seed = 1; seed <= 200; seed++) {
@@ -271,12 +266,11 @@ static void test_an_entity_is_the_same_again(void **state)
 
 #define BEHIND_ADDRESS (2 + sizeof "alice@example.org" - 1)
 
-static void test_damaged_bytes_end_in_an_error(void **state)
+static void test_damaged_bytes_end_in_an_error(void **)
 {
 	struct trip t = { jid("alice@example.org"), mk_pack_new(true), 0 };
 	struct mk_inst *i = keeper(notes_life);
 
-	(void)state;
 	may_go = true;
 	for (unsigned seed = 1; seed <= 600; seed++) {
 		state_of_dice = seed;
@@ -299,12 +293,11 @@ static void test_damaged_bytes_end_in_an_error(void **state)
 }
 
 /* Its connection stays behind: that is a loss like any other, when all are there. */
-static void test_a_client_that_can_not_come_is_lost(void **state)
+static void test_a_client_that_can_not_come_is_lost(void **)
 {
 	struct trip t = { jid("alice@example.org"), mk_pack_new(true), 0 };
 	struct mk_inst *i = keeper(notes_life);
 
-	(void)state;
 	state_of_dice = 1;
 	may_go = false;
 	open_some(&t);
@@ -332,12 +325,11 @@ static void count_packed(void *arg)
 		t->r += (s->flags & MK_SES_PACKED) != 0;
 }
 
-static void test_who_is_busy_is_asked_again(void **state)
+static void test_who_is_busy_is_asked_again(void **)
 {
 	struct trip t = { jid("alice@example.org"), mk_pack_new(true), 0 };
 	struct mk_inst *i = keeper(notes_life);
 
-	(void)state;
 	may_go = is_busy = true;
 	state_of_dice = 3;
 	do {
@@ -369,12 +361,11 @@ static void test_who_is_busy_is_asked_again(void **state)
 }
 
 /* The new program reads its settings anew. */
-static void test_an_account_whose_domain_is_gone_does_not_come(void **state)
+static void test_an_account_whose_domain_is_gone_does_not_come(void **)
 {
 	struct trip t = { jid("alice@example.org"), mk_pack_new(true), 0 };
 	struct mk_inst *i = keeper(notes_life);
 
-	(void)state;
 	may_go = true;
 	open_some(&t);
 	at_home(t.bare, pack_it, &t);

@@ -248,13 +248,12 @@ static void unpack_owner(const struct mk_module *m, struct owner *o, struct mk_u
 		(o->is_claimed && !mk_claim_is_of(i, o->entity->jid));
 }
 
-static void unpack_worker(struct mk_worker *w, void *arg)
+static void unpack_worker(struct mk_worker *, void *arg)
 {
 	const struct mk_reload *r = arg;
 	struct mk_unpack all = { .p = packed->p, .end = packed->p + packed->n, .local = packed };
 	struct mk_unpack part = mk_unpack_part(&all);
 
-	(void)w;
 	mk_worker_slots_unpack(&part);
 	for (size_t at = 0; at < owners.n; at += sizeof(struct owner)) {
 		part = mk_unpack_part(&all);
@@ -284,9 +283,8 @@ static void end_owner(struct mk_reload *r, const struct owner *o)
 	}
 }
 
-static void resume_worker(struct mk_worker *w, void *reload)
+static void resume_worker(struct mk_worker *, void *reload)
 {
-	(void)w;
 	for (size_t at = 0; at < owners.n; at += sizeof(struct owner)) {
 		struct owner *o = (struct owner *)(owners.p + at);
 
@@ -324,9 +322,8 @@ static bool count_session(struct mk_session *s, void *arg)
 	return true;
 }
 
-static void count_worker(struct mk_worker *w, void *count)
+static void count_worker(struct mk_worker *, void *count)
 {
-	(void)w;
 	mk_sessions_slice(mk_call_cursor(), count_session, count);
 }
 

@@ -142,9 +142,8 @@ static void visit_for_worker(struct mk_inst *i, void *visit)
 	mk_entities_walk(i, visit_entity, visit_done, visit);
 }
 
-static void visit_for_job(struct mk_worker *w, void *visit)
+static void visit_for_job(struct mk_worker *, void *visit)
 {
-	(void)w;
 	mk_entities_slice(mk_call_cursor(), visit_entity, visit);
 }
 

@@ -118,9 +118,8 @@ void mk_backend_allows_connections(const void *conf, int64_t n)
 	a->n = n > 0 && n < INT32_MAX ? (unsigned)n : 0;
 }
 
-static bool count_node(void *nodes, int node)
+static bool count_node(void *nodes, int)
 {
-	(void)node;
 	++*(unsigned *)nodes;
 	return true;
 }

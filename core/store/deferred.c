@@ -40,9 +40,8 @@ struct mk_deferred {
 	struct mk_list waiting, swept, taken;
 };
 
-static bool always_equal(const struct mk_map_node *n, const void *key, size_t key_n)
+static bool always_equal(const struct mk_map_node *, const void *, size_t)
 {
-	(void)n, (void)key, (void)key_n;
 	return true;
 }
 

@@ -29,11 +29,10 @@ static struct mk_journal *const j = &mk_journal;
 
 /* ---- open, replay, close ---------------------------------------------------------- */
 
-static void on_loaded(void *arg, mk_mark *r, const struct mk_record_data *d)
+static void on_loaded(void *, mk_mark *r, const struct mk_record_data *d)
 {
 	char *addresses = mk_alloc(d->from.n + d->to.n + 1);
 
-	(void)arg;
 	mk_journal_check_mark(r, d);
 	MK_GROW(j->live, j->live_n + 1);
 	memcpy(addresses, d->from.p, d->from.n);
@@ -167,11 +166,10 @@ static void finish_replaced(void)
 		mk_journal_sync_round();
 }
 
-static void stats_on_read(void *arg)
+static void stats_on_read(void *)
 {
 	struct mk_journal_stats st;
 
-	(void)arg;
 	if (!mk_journal_is_open())
 		return;
 	mk_journal_stats(&st);

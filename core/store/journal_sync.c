@@ -264,12 +264,11 @@ static mk_usec late_round_at(void)
 /* A busy node asks for a round after each short delay, by a timer that may be a little late. */
 static mk_usec frequent_usec(void) { return j->short_delay_usec * (mk_cluster != NULL ? 17 : 16) / 16; }
 
-void *mk_journal_sync_main(void *arg)
+void *mk_journal_sync_main(void *)
 {
 	mk_usec now, due, house_at = 0, late_at = 0, look_at = 0;
 	bool more = false, had_round = false, is_wanted, is_house_due;
 
-	(void)arg;
 	pthread_mutex_lock(&j->lock);
 	while (!j->is_stopping) {
 		now = mk_now_usec();

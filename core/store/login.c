@@ -41,9 +41,8 @@ static struct mk_map logins;
 static struct mk_list by_age = { &by_age, &by_age };
 static size_t bytes;
 
-static bool has_key(const struct mk_map_node *n, const void *key, size_t key_n)
+static bool has_key(const struct mk_map_node *n, const void *key, size_t)
 {
-	(void)key_n;
 	return mk_values_equal(MK_CONTAINER(n, struct login, node)->key, key, 2);
 }
 

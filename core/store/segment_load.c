@@ -28,12 +28,10 @@ struct file {
 	unsigned stray_marks;          /* live marks without a valid record     */
 };
 
-static void count_live(void *arg, uint32_t offset, uint8_t mark, const struct mk_record_data *d)
+static void count_live(void *arg, uint32_t, uint8_t, const struct mk_record_data *d)
 {
 	struct file *f = arg;
 
-	(void)offset;
-	(void)mark;
 	if (d != NULL)
 		f->live_bytes += mk_record_bytes(d);
 	else
@@ -56,12 +54,11 @@ static void keep_in_place(void *arg, uint32_t offset, uint8_t mark, const struct
 	f->fn(f->arg, m, d);
 }
 
-static void copy_to_new_file(void *arg, uint32_t offset, uint8_t mark, const struct mk_record_data *d)
+static void copy_to_new_file(void *arg, uint32_t, uint8_t mark, const struct mk_record_data *d)
 {
 	struct file *f = arg;
 	mk_mark *m = mk_segment_put(f->segment, d, mark);
 
-	(void)offset;
 	/* A torn segment fails its sync, and the start with it. */
 	if (m == NULL)
 		return;

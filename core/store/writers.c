@@ -86,11 +86,10 @@ struct ranges {
 	uint64_t rows, n;
 };
 
-static void run_range(struct mk_writers *ws, struct mk_store *st, void *arg, unsigned index)
+static void run_range(struct mk_writers *, struct mk_store *, void *arg, unsigned index)
 {
 	const struct ranges *r = arg;
 
-	(void)ws, (void)st;
 	r->fn(r->arg, (unsigned)(r->rows * index / r->n), (unsigned)(r->rows * (index + 1) / r->n));
 }
 
@@ -104,11 +103,10 @@ void mk_writers_each(struct mk_writers *ws, unsigned n, mk_range_fn *fn, void *a
 		run_together(ws, NULL, (unsigned)r.n, run_range, &r);
 }
 
-static void *thread_init(void *arg)
+static void *thread_init(void *)
 {
 	struct mk_store *st = mk_store_new();
 
-	(void)arg;
 	st->is_writer = st->is_further_writer = true;
 	return st;
 }

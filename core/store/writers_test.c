@@ -85,10 +85,9 @@ struct mk_backend_conn {
 	int unused;
 };
 
-static int fake_open(struct mk_inst *i, const void *conf, const struct mk_table *const *t, bool dry_run,
-	struct mk_diag *d, struct mk_backend_db **out)
+static int fake_open(struct mk_inst *, const void *, const struct mk_table *const *, bool, struct mk_diag *,
+	struct mk_backend_db **out)
 {
-	(void)i, (void)conf, (void)t, (void)dry_run, (void)d;
 	*out = mk_alloc(sizeof **out);
 	return 0;
 }
@@ -98,9 +97,8 @@ static void fake_close(struct mk_backend_db *x)
 	mk_free(x);
 }
 
-static int fake_conn_open(struct mk_backend_db *x, struct mk_backend_conn **out)
+static int fake_conn_open(struct mk_backend_db *, struct mk_backend_conn **out)
 {
-	(void)x;
 	*out = mk_alloc(sizeof **out);
 	pthread_mutex_lock(&lock);
 	if (++db.conns > db.most_conns)
@@ -161,9 +159,8 @@ static void stay_inside(void)
 	db.inside--;
 }
 
-static enum mk_store_status fake_append(struct mk_backend_conn *c, const struct mk_write *w, uint32_t n)
+static enum mk_store_status fake_append(struct mk_backend_conn *, const struct mk_write *w, uint32_t n)
 {
-	(void)c;
 	if (db.timely != 0 && n > db.timely) {
 		usleep(110 * 1000);
 		return MK_STORE_RETRY;
@@ -180,10 +177,9 @@ static enum mk_store_status fake_append(struct mk_backend_conn *c, const struct 
 	return call != db.failing ? MK_STORE_OK : MK_STORE_RETRY;
 }
 
-static enum mk_store_status fake_get(struct mk_backend_conn *c, const struct mk_table *t,
-	const struct mk_value *key, struct mk_arena *a, struct mk_row *out)
+static enum mk_store_status fake_get(struct mk_backend_conn *, const struct mk_table *,
+	const struct mk_value *key, struct mk_arena *, struct mk_row *)
 {
-	(void)c, (void)t, (void)a, (void)out;
 	pthread_mutex_lock(&lock);
 	if (key[ID].as.i != 0)
 		stay_inside();
@@ -202,13 +198,12 @@ static const struct mk_backend backend = { .size = sizeof backend,
 
 /* ---- fixture ------------------------------------------------------------------------------- */
 
-static int setup(void **state)
+static int setup(void **)
 {
 	static const struct mk_table *const tables[] = { &boxes, &plain, &mk_tombstone_table, NULL };
 	const struct mk_store_backend_conf b = { .name = "db", .backend = &backend, .threads = 4 };
 	const struct mk_config c = { .storage_default = "db", .append_wait_ms = 60000 };
 
-	(void)state;
 	memset(&db, 0, sizeof db);
 	memset(db.last_of, NONE, sizeof db.last_of);
 	db.last_tombstone = NONE;
@@ -219,9 +214,8 @@ static int setup(void **state)
 	return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-	(void)state;
 	mk_stores_close();
 	return db.most_conns > 6;
 }
@@ -287,9 +281,8 @@ static void assert_all_written_once_and_in_order(void)
 
 /* ---- order --------------------------------------------------------------------------------- */
 
-static void test_half_of_the_connections_write_and_conversations_keep_their_links(void **state)
+static void test_half_of_the_connections_write_and_conversations_keep_their_links(void **)
 {
-	(void)state;
 	db.together = 3;
 	append_pairs();
 	assert_all_written_once_and_in_order();
@@ -297,9 +290,8 @@ static void test_half_of_the_connections_write_and_conversations_keep_their_link
 	assert_int_equal(db.copies, 0);
 }
 
-static void test_rows_that_all_link_to_one_owner_are_shared_out_with_copies(void **state)
+static void test_rows_that_all_link_to_one_owner_are_shared_out_with_copies(void **)
 {
-	(void)state;
 	db.together = 2;
 	for (int k = 0; db.appended < ROWS; k++)
 		append_message(0, 1 + k % (OWNERS - 1));
@@ -308,18 +300,16 @@ static void test_rows_that_all_link_to_one_owner_are_shared_out_with_copies(void
 	assert_int_not_equal(db.copies, 0);
 }
 
-static void test_a_table_without_the_trait_has_one_connection(void **state)
+static void test_a_table_without_the_trait_has_one_connection(void **)
 {
-	(void)state;
 	while (db.appended < ROWS)
 		append(&plain, db.appended % OWNERS, 0, NONE);
 	assert_all_written_once_and_in_order();
 	assert_int_equal(db.most_inside, 1);
 }
 
-static void test_other_rows_overtake_none_and_none_overtakes_a_tombstone(void **state)
+static void test_other_rows_overtake_none_and_none_overtakes_a_tombstone(void **)
 {
-	(void)state;
 	db.together = 3;
 	for (int k = 1; db.appended + 4 < ROWS; k++) {
 		append_message(k % OWNERS, (k % OWNERS) ^ 1);
@@ -335,9 +325,8 @@ static void test_other_rows_overtake_none_and_none_overtakes_a_tombstone(void **
 static pthread_t late_thread;
 static _Atomic unsigned late_calls, late_elsewhere;
 
-static void late_free(void *data)
+static void late_free(void *)
 {
-	(void)data;
 	if (late_calls++ == 0)
 		late_thread = pthread_self();
 	late_elsewhere += !pthread_equal(late_thread, pthread_self());
@@ -350,11 +339,10 @@ static void late_fill(void *data, struct mk_value *row)
 	row[ID] = row[NUMBER] = mk_int(*(int *)data);
 }
 
-static void test_late_rows_of_a_table_without_the_trait_stay_on_one_thread(void **state)
+static void test_late_rows_of_a_table_without_the_trait_stay_on_one_thread(void **)
 {
 	static int numbers[ROWS / 3];
 
-	(void)state;
 	db.together = 3;
 	for (int k = 0; k < ROWS / 3; k++) {
 		append_message(k % OWNERS, (k % OWNERS) ^ 1);
@@ -368,18 +356,16 @@ static void test_late_rows_of_a_table_without_the_trait_stay_on_one_thread(void 
 
 /* ---- failures ------------------------------------------------------------------------------ */
 
-static void test_only_the_part_that_failed_is_written_again(void **state)
+static void test_only_the_part_that_failed_is_written_again(void **)
 {
-	(void)state;
 	db.together = 3;
 	db.failing = 2;
 	append_pairs();
 	assert_all_written_once_and_in_order();
 }
 
-static void test_calls_shrink_until_they_end_in_time(void **state)
+static void test_calls_shrink_until_they_end_in_time(void **)
 {
-	(void)state;
 	db.timely = 300;
 	while (db.appended < 1500)
 		append(&plain, db.appended % OWNERS, 0, NONE);
@@ -402,12 +388,11 @@ static int64_t simulate(struct mk_call_size *s, int64_t call_usec, int64_t row_u
 	return 100 * useful / all;
 }
 
-static void test_the_size_of_a_call_follows_the_database(void **state)
+static void test_the_size_of_a_call_follows_the_database(void **)
 {
 	const int64_t second = 1000000;
 	struct mk_call_size s = mk_call_size_initial();
 
-	(void)state;
 	assert_int_equal(simulate(&s, 1000, 20, 10 * second), 100);
 	assert_int_equal(s.rows, MK_CALL_ROWS_MAX);
 	assert_in_range(simulate(&s, 1000, 1000, 10 * second), 90, 99);
@@ -423,9 +408,8 @@ static void test_the_size_of_a_call_follows_the_database(void **state)
 
 static _Atomic unsigned jobs_ended;
 
-static void end_job(struct mk_job *j, void *st)
+static void end_job(struct mk_job *j, void *)
 {
-	(void)st;
 	mk_free(j);
 	pthread_mutex_lock(&lock);
 	jobs_ended++;
@@ -482,9 +466,8 @@ static void block(bool is_blocked)
 	pthread_mutex_unlock(&lock);
 }
 
-static void test_jobs_that_wait_for_rows_hold_up_no_other(void **state)
+static void test_jobs_that_wait_for_rows_hold_up_no_other(void **)
 {
-	(void)state;
 	for (int round = 0; round < 3; round++) {
 		jobs_ended = 0;
 		block(true);
@@ -497,11 +480,10 @@ static void test_jobs_that_wait_for_rows_hold_up_no_other(void **state)
 	}
 }
 
-static void test_the_lease_gets_a_connection_while_writers_and_jobs_have_all_others(void **state)
+static void test_the_lease_gets_a_connection_while_writers_and_jobs_have_all_others(void **)
 {
 	struct mk_store *lease = mk_store_new();
 
-	(void)state;
 	jobs_ended = 0;
 	mk_store_set_lease_table(&plain);
 	mk_store_ignore_pause(lease);
@@ -519,9 +501,8 @@ static void test_the_lease_gets_a_connection_while_writers_and_jobs_have_all_oth
 	mk_store_free(&lease);
 }
 
-static void no_log(const char *line, size_t n)
+static void no_log(const char *, size_t)
 {
-	(void)line, (void)n;
 }
 
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)

@@ -78,9 +78,8 @@ static void take_first(bool may_admit)
 	mk_free(a);
 }
 
-static void recheck(struct mk_wtimer *t)
+static void recheck(struct mk_wtimer *)
 {
-	(void)t;
 	mk_defer(&waiting.task);
 }
 

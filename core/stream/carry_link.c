@@ -47,11 +47,10 @@ static void send_data(struct tunnel *t, const char *p, size_t n)
 
 static void on_data(struct mk_link *l, const char *p, size_t n) { send_data(l->data, p, n); }
 
-static void on_closed(struct mk_link *l, enum mk_link_end why)
+static void on_closed(struct mk_link *l, enum mk_link_end)
 {
 	struct tunnel *t = l->data;
 
-	(void)why;
 	mk_carried_close(&t->end, NULL);
 	tunnel_free(t);
 }

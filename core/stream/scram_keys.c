@@ -131,12 +131,11 @@ static void offer(struct mk_stream *st, struct mk_upgrade *u)
 	mk_stream_unblock(st);
 }
 
-static void job_done(struct mk_inst *i, void *data)
+static void job_done(struct mk_inst *, void *data)
 {
 	struct mk_upgrade *u = data;
 	struct mk_stream *st = u->stream;
 
-	(void)i;
 	if (st == NULL) {
 		upgrade_free(u);
 		return;

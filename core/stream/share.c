@@ -192,11 +192,10 @@ static bool waits_for_budget(struct sender *x)
 }
 
 /* A job and not a timer, because timers stand still during an upgrade, which waits for the streams. */
-static void await_rows(struct mk_job *j, void *thread_data)
+static void await_rows(struct mk_job *j, void *)
 {
 	const struct sender *x = MK_CONTAINER(j, struct sender, job);
 
-	(void)thread_data;
 	for (int ms = 0; !mk_append_is_past(&x->awaited) && mk_now_usec() - j->since < ROWS_WAIT_USEC; ms++) {
 		if (ms == 10)
 			mk_job_step_aside();

@@ -53,15 +53,13 @@ static void read_part(struct mk_share *share)
 		sem_post(&s.is_through);
 }
 
-static void begin(struct mk_worker *w, void *arg)
+static void begin(struct mk_worker *, void *)
 {
-	(void)w, (void)arg;
 	read_part(&s.share);
 }
 
-static void worker_fini(struct mk_worker *w)
+static void worker_fini(struct mk_worker *)
 {
-	(void)w;
 	mk_shares_worker_fini();
 }
 
@@ -80,31 +78,27 @@ static void run(unsigned stanzas, mk_usec to_read, mk_usec to_route)
 	sem_destroy(&s.is_through);
 }
 
-static void test_a_few_are_one_part(void **state)
+static void test_a_few_are_one_part(void **)
 {
-	(void)state;
 	run(16, COSTLY_USEC, COSTLY_USEC);
 	assert_int_equal(s.parts, 1);
 }
 
-static void test_stanzas_that_are_costly_to_read(void **state)
+static void test_stanzas_that_are_costly_to_read(void **)
 {
-	(void)state;
 	run(100, COSTLY_USEC, 0);
 	assert_int_equal(s.longest_measured, 1);
 }
 
-static void test_stanzas_that_are_costly_to_route(void **state)
+static void test_stanzas_that_are_costly_to_route(void **)
 {
-	(void)state;
 	run(100, 0, COSTLY_USEC);
 	assert_int_equal(s.longest_measured, 1);
 }
 
 /* Of so many parts, some are not interrupted. */
-static void test_cheap_ones_stay_together_within_the_limit(void **state)
+static void test_cheap_ones_stay_together_within_the_limit(void **)
 {
-	(void)state;
 	run(20000, 0, 0);
 	assert_in_range(s.longest_measured, 2, TURN_STANZAS);
 }
@@ -147,9 +141,8 @@ static void read_for_account(struct mk_share *share)
 		sem_post(&s.is_through);
 }
 
-static void begin_account(struct mk_worker *w, void *arg)
+static void begin_account(struct mk_worker *, void *)
 {
-	(void)w, (void)arg;
 	for (int k = 0; k < STREAMS; k++) {
 		a.left[k] = STANZAS;
 		mk_share_wait(&a.shares[k], ACCOUNT, read_for_account);
@@ -171,16 +164,14 @@ static void run_account(bool leaves_work)
 	sem_destroy(&s.is_through);
 }
 
-static void test_an_account_gets_one_part_per_turn(void **state)
+static void test_an_account_gets_one_part_per_turn(void **)
 {
-	(void)state;
 	run_account(false);
 	assert_true(a.parts >= STREAMS * STANZAS / TURN_STANZAS);
 }
 
-static void test_pending_work_stays_within_the_window(void **state)
+static void test_pending_work_stays_within_the_window(void **)
 {
-	(void)state;
 	run_account(true);
 	assert_in_range(a.most_pending, 1, 2 * MK_WINDOW_ALONE);       /* a stalled test widens it */
 }

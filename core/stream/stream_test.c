@@ -25,16 +25,14 @@ static bool is_deferred(int64_t age_s, bool is_in_crowd)
 	return is;
 }
 
-static void test_for_some_seconds_without_a_crowd(void **state)
+static void test_for_some_seconds_without_a_crowd(void **)
 {
-	(void)state;
 	assert_true(is_deferred(0, false));
 	assert_false(is_deferred(30, false));
 }
 
-static void test_longer_in_a_crowd_but_not_for_ever(void **state)
+static void test_longer_in_a_crowd_but_not_for_ever(void **)
 {
-	(void)state;
 	assert_true(is_deferred(30, true));
 	assert_false(is_deferred(600, true));
 }

@@ -12,19 +12,17 @@
 static const char *there;              /* the one file that can be read         */
 
 int __wrap_access(const char *path, int mode);
-int __wrap_access(const char *path, int mode)
+int __wrap_access(const char *path, int)
 {
-	(void)mode;
 	return there != NULL && strcmp(path, there) == 0 ? 0 : -1;
 }
 
-static void test_it_is_found_where_systems_have_it(void **state)
+static void test_it_is_found_where_systems_have_it(void **)
 {
 	static const char *const systems[] = { "/etc/ssl/certs/ca-certificates.crt",
 		"/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem", "/etc/pki/tls/certs/ca-bundle.crt",
 		"/etc/ssl/ca-bundle.pem", "/etc/ssl/cert.pem" };
 
-	(void)state;
 	for (size_t i = 0; i < sizeof systems / sizeof *systems; i++) {
 		there = systems[i];
 		assert_string_equal(mk_ca_bundle(), systems[i]);

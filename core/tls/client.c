@@ -48,7 +48,7 @@ static int copy_pair(const struct mk_tls_cred *c, gnutls_pcert_st **certs, unsig
 }
 
 /* The server asks for our certificate; to show none is no error here. */
-static int find_own(gnutls_session_t s, const struct gnutls_cert_retr_st *info,
+static int find_own(gnutls_session_t s, const struct gnutls_cert_retr_st *,
 	gnutls_pcert_st **certs, unsigned *n, gnutls_ocsp_data_st **ocsp, unsigned *ocsp_n,
 	gnutls_privkey_t *key, unsigned *flags)
 {
@@ -57,7 +57,6 @@ static int find_own(gnutls_session_t s, const struct gnutls_cert_retr_st *info,
 	                                                     : NULL;
 	int r = 0;
 
-	(void)info;
 	*n = *ocsp_n = 0;
 	*certs = NULL;
 	*ocsp = NULL;

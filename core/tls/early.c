@@ -11,9 +11,8 @@
 /* GnuTLS rejects early data without this object. Its window never ends, so threads only read it. */
 static gnutls_anti_replay_t anti_replay;
 
-static int accept_hello(void *arg, time_t expires, const gnutls_datum_t *key, const gnutls_datum_t *data)
+static int accept_hello(void *, time_t, const gnutls_datum_t *, const gnutls_datum_t *)
 {
-	(void)arg, (void)expires, (void)key, (void)data;
 	return 0;
 }
 

@@ -106,16 +106,14 @@ static const char *put(const char *name, const char *a, const char *b, const cha
 	return path;
 }
 
-static int make_dir(void **state)
+static int make_dir(void **)
 {
-	(void)state;
 	snprintf(dir, sizeof dir, "/tmp/mk_files_testXXXXXX");
 	return mkdtemp(dir) == NULL ? -1 : 0;
 }
 
-static int remove_dir(void **state)
+static int remove_dir(void **)
 {
-	(void)state;
 	for (size_t i = 0; files[i] != NULL; i++) {
 		unlink(files[i]);
 		mk_free(files[i]);
@@ -175,11 +173,10 @@ static void refuses(struct mk_tls_cert_conf conf, const char *why)
 
 /* ---- tests ---------------------------------------------------------------------------- */
 
-static void test_one_file_in_any_order(void **state)
+static void test_one_file_in_any_order(void **)
 {
 	const char *const own = ec.cert, *const ca = middle.cert, *const key = ec.secret;
 
-	(void)state;
 	gives(FROM(.certificate = put("1", own, ca, key, NULL)), 3, 2, 0);
 	gives(FROM(.certificate = put("2", key, own, ca, NULL)), 3, 2, 0);
 	gives(FROM(.certificate = put("3", ca, key, own, NULL)), 3, 2, 0);
@@ -188,33 +185,30 @@ static void test_one_file_in_any_order(void **state)
 	gives(FROM(.certificate = put("6", "\xef\xbb\xbf", own, ca, key)), 3, 2, 0);
 }
 
-static void test_blocks_need_no_line_between_them(void **state)
+static void test_blocks_need_no_line_between_them(void **)
 {
 	char *own = mk_strdup(ec.cert), *ca = mk_strdup(middle.cert);
 
-	(void)state;
 	own[strlen(own) - 1] = ca[strlen(ca) - 1] = '\0';
 	gives(FROM(.certificate = put("1", own, ca, ec.secret, NULL)), 3, 2, 0);
 	mk_free(own);
 	mk_free(ca);
 }
 
-static void test_certificate_and_key_in_files_of_their_own(void **state)
+static void test_certificate_and_key_in_files_of_their_own(void **)
 {
 	const char *own = put("own.pem", middle.cert, ec.cert, NULL, NULL);
 	const char *key = put("own.key", ec.secret, NULL, NULL, NULL);
 
-	(void)state;
 	gives(FROM(.certificate = own, .key = key), 3, 2, 0);
 	gives(FROM(.certificate = key, .key = own), 3, 2, 0);  /* mixed up          */
 	gives(FROM(.certificate = own), 3, 2, 0);              /* it lies beside    */
 }
 
-static void test_what_is_missing_lies_beside(void **state)
+static void test_what_is_missing_lies_beside(void **)
 {
 	const char *own = put("cert.pem", ec.cert, NULL, NULL, NULL);
 
-	(void)state;
 	put("chain.pem", middle.cert, NULL, NULL, NULL);
 	put("privkey.pem", ec.secret, NULL, NULL, NULL);
 	put("README", "This directory contains your keys and certificates.", NULL, NULL, NULL);
@@ -225,9 +219,8 @@ static void test_what_is_missing_lies_beside(void **state)
 }
 
 /* acme.sh, with other files of the same folder */
-static void test_a_folder_without_usual_names(void **state)
+static void test_a_folder_without_usual_names(void **)
 {
-	(void)state;
 	put("x.example.cer", ec.cert, NULL, NULL, NULL);
 	put("ca.cer", middle.cert, NULL, NULL, NULL);
 	put("fullchain.cer", ec.cert, middle.cert, NULL, NULL);
@@ -236,9 +229,8 @@ static void test_a_folder_without_usual_names(void **state)
 	gives(FROM(.certificate = dir), 3, 2, 0);
 }
 
-static void test_a_folder_of_many_domains(void **state)
+static void test_a_folder_of_many_domains(void **)
 {
-	(void)state;
 	put("1.pem", ec.cert, middle.cert, ec.secret, NULL);
 	put("2.pem", other.cert, middle.cert, other.secret, NULL);
 	gives(FROM(.certificate = dir), 3, 2, 0);
@@ -246,7 +238,7 @@ static void test_a_folder_of_many_domains(void **state)
 	refuses(FROM(.certificate = dir, .domain = "z.example"), "none of the certificates there");
 }
 
-static void test_ecdsa_and_rsa_side_by_side(void **state)
+static void test_ecdsa_and_rsa_side_by_side(void **)
 {
 	const char *const both = put("both.pem", ec.cert, rsa.cert, rsa.secret, ec.secret);
 	const char *const more[] = { put("rsa.pem", rsa.cert, rsa.secret, middle.cert, NULL), NULL };
@@ -255,7 +247,6 @@ static void test_ecdsa_and_rsa_side_by_side(void **state)
 		{ .certificate = put("ec.pem", ec.cert, ec.secret, NULL, NULL), .more = more },
 	};
 
-	(void)state;
 	for (size_t i = 0; i < sizeof conf / sizeof *conf; i++) {
 		struct mk_tls_files f;
 		if (read_for(conf[i], &f) < 0)
@@ -268,11 +259,10 @@ static void test_ecdsa_and_rsa_side_by_side(void **state)
 	}
 }
 
-static void test_binary_files(void **state)
+static void test_binary_files(void **)
 {
 	gnutls_datum_t d;
 
-	(void)state;
 	CERTS_CHECK(gnutls_x509_crt_export2(ec.crt, GNUTLS_X509_FMT_DER, &d));
 	const char *cert = put_bytes("own.cer", d.data, d.size);
 	gnutls_free(d.data);
@@ -314,20 +304,18 @@ static const char *pkcs12(const char *name, const char *password)
 	return path;
 }
 
-static void test_pkcs12(void **state)
+static void test_pkcs12(void **)
 {
-	(void)state;
 	gives(FROM(.certificate = pkcs12("open.pfx", "")), 3, 2, 0);
 	refuses(FROM(.certificate = pkcs12("locked.pfx", "geheim")), "protected by a password");
 }
 
-static void test_what_is_wrong_is_said(void **state)
+static void test_what_is_wrong_is_said(void **)
 {
 	const char *own = put("own", ec.cert, middle.cert, NULL, NULL);
 	char locked[2000];
 	size_t n = sizeof locked;
 
-	(void)state;
 	refuses(FROM(.certificate = own), "no private key in it or beside it");
 	refuses(FROM(.certificate = own, .key = put("k", other.secret, NULL, NULL, NULL)),
 		"does not belong to the certificate");
@@ -340,20 +328,18 @@ static void test_what_is_wrong_is_said(void **state)
 		"protected by a password");
 }
 
-static void test_an_issuer_that_is_missing_is_noticed(void **state)
+static void test_an_issuer_that_is_missing_is_noticed(void **)
 {
 	struct mk_tls_files f;
 
-	(void)state;
 	assert_int_equal(read_for(FROM(.certificate = put("own", ec.cert, ec.secret, NULL, NULL)),
 		&f), 0);
 	assert_true(f.pair[0].lacks_issuer);
 	mk_tls_files_free(&f);
 }
 
-static int begin(void **state)
+static int begin(void **)
 {
-	(void)state;
 	root = issue(NULL, "root", 1, GNUTLS_PK_ECDSA);
 	middle = issue(&root, "middle", 2, GNUTLS_PK_ECDSA);
 	ec = issue(&middle, "x.example", 3, GNUTLS_PK_ECDSA);
@@ -362,9 +348,8 @@ static int begin(void **state)
 	return mk_log_open("/dev/null", MK_LOG_LOGFMT, MK_DEBUG);
 }
 
-static int end(void **state)
+static int end(void **)
 {
-	(void)state;
 	made_free(&root);
 	made_free(&middle);
 	made_free(&ec);

@@ -115,11 +115,10 @@ static const char *doubt(const struct made *leaf, const struct made *by, struct 
 	return why;
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
 	static const struct kind ca = { "cn:issuer", NULL, 30 }, other = { "cn:stranger", NULL, 30 };
 
-	(void)state;
 	issuer = make(&ca, NULL);
 	stranger = make(&other, NULL);
 	trust = mk_alloc(sizeof *trust);
@@ -129,9 +128,8 @@ static int set_up(void **state)
 	return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-	(void)state;
 	mk_link_tls_free(&trust);
 	unmake(&issuer);
 	unmake(&stranger);
@@ -139,7 +137,7 @@ static int tear_down(void **state)
 }
 
 /* Both CAs have one name, as after a change of key. The forger has that name, too. */
-static void test_a_bundle_is_searched_by_name(void **state)
+static void test_a_bundle_is_searched_by_name(void **)
 {
 	static const struct kind ca = { "cn:issuer", NULL, 30 }, host = { "dns:a.test", NULL, 30 };
 	struct made twin = make(&ca, NULL), forger = make(&ca, NULL);
@@ -149,7 +147,6 @@ static void test_a_bundle_is_searched_by_name(void **state)
 	const struct mk_link_tls_conf conf = { .size = sizeof conf, .trusted = path, .judges_later = true };
 	FILE *f = fdopen(mkstemp(path), "w");
 
-	(void)state;
 	assert_int_equal(mk_link_tls_new(NULL, &conf, &trust), -MK_EINVAL);
 	for (int k = 0; k < 2; k++) {
 		gnutls_datum_t pem;
@@ -173,7 +170,7 @@ static void test_a_bundle_is_searched_by_name(void **state)
 	unmake(&forger);
 }
 
-static void test_names(void **state)
+static void test_names(void **)
 {
 	static const struct { const char *names, *domain; bool ok; } cases[] = {
 		{ "dns:a.test", "a.test", true },
@@ -206,7 +203,6 @@ static void test_names(void **state)
 		{ "dns:a.test", "", false },
 	};
 
-	(void)state;
 	for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
 		const struct kind k = { cases[i].names, NULL, 30 };
 		const struct mk_link_proof p = { .domain = cases[i].domain, .service = "_xmpp-server" };
@@ -218,18 +214,17 @@ static void test_names(void **state)
 	}
 }
 
-static void test_without_a_service_only_hosts_count(void **state)
+static void test_without_a_service_only_hosts_count(void **)
 {
 	static const struct kind k = { "xmpp:a.test srv:_xmpp-server.a.test", NULL, 30 };
 	const struct mk_link_proof p = { .domain = "a.test" };
 	struct made m = make(&k, &issuer);
 
-	(void)state;
 	assert_string_equal(doubt(&m, &issuer, p), "the certificate is for another name");
 	unmake(&m);
 }
 
-static void test_signatures_dates_and_purposes(void **state)
+static void test_signatures_dates_and_purposes(void **)
 {
 	static const struct { struct kind k; bool by_stranger; const char *why; } cases[] = {
 		{ { "dns:a.test", GNUTLS_KP_TLS_WWW_SERVER, 30 }, false, NULL },
@@ -241,7 +236,6 @@ static void test_signatures_dates_and_purposes(void **state)
 	};
 	const struct mk_link_proof p = { .domain = "a.test" };
 
-	(void)state;
 	for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
 		const struct made *by = cases[i].by_stranger ? &stranger : &issuer;
 		struct made m = make(&cases[i].k, by);
@@ -254,14 +248,13 @@ static void test_signatures_dates_and_purposes(void **state)
 	}
 }
 
-static void test_nothing_shown(void **state)
+static void test_nothing_shown(void **)
 {
 	const struct mk_link_proof p = { .size = sizeof p, .tls = trust, .domain = "a.test" };
 	const gnutls_datum_t junk = { (unsigned char *)"junk", 4 };
 	struct mk_tls_chain *c = mk_tls_chain_new(&junk, 1);
 	const char *why;
 
-	(void)state;
 	assert_null(mk_tls_chain_new(NULL, 0));
 	assert_int_equal(mk_tls_chain_proves(NULL, &p, &why), -MK_ENOENT);
 	assert_string_equal(why, "it has shown no certificate");
@@ -294,7 +287,7 @@ static struct mk_names_tlsa record(const struct made *m, int usage, int selector
 		{ (char *)out, n } };
 }
 
-static void test_records_of_dns_name_the_certificate(void **state)
+static void test_records_of_dns_name_the_certificate(void **)
 {
 	static const struct kind good = { "dns:a.test", NULL, 30 }, other = { "dns:b.test", NULL, -1 },
 		host = { "dns:xmpp.host.test", NULL, 30 };
@@ -318,7 +311,6 @@ static void test_records_of_dns_name_the_certificate(void **state)
 	};
 	unsigned char data[4096];
 
-	(void)state;
 	for (size_t i = 0; i < sizeof cases / sizeof *cases; i++)
 		for (int kind = 0; kind < 6; kind++) {
 			const struct mk_names_tlsa t = record(cases[i].named, cases[i].usage, kind % 2, kind / 2,

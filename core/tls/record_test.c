@@ -22,14 +22,13 @@
 static char dir[] = "/tmp/mk_record_testXXXXXX";
 static struct mk_tls_store *store;
 
-static int group_setup(void **state)
+static int group_setup(void **)
 {
 	struct mk_tls_cert_conf conf = { .domain = "a.example" };
 	char cert[64], key[64];
 	struct mk_diag d = { 0 };
 	int r;
 
-	(void)state;
 	if (mk_log_open("/dev/null", MK_LOG_LOGFMT, MK_DEBUG) != 0 || mkdtemp(dir) == NULL)
 		return -1;
 	snprintf(cert, sizeof cert, "%s/crt", dir);
@@ -44,9 +43,8 @@ static int group_setup(void **state)
 	return r;
 }
 
-static int group_teardown(void **state)
+static int group_teardown(void **)
 {
-	(void)state;
 	mk_tls_store_free(&store);
 	return rmdir(dir);
 }
@@ -84,7 +82,7 @@ static struct mk_record rfc_8448(void)
 }
 
 /* Section 3: 50 bytes each way, then close_notify. The server has sent a ticket before. */
-static void test_records_of_rfc_8448(void **state)
+static void test_records_of_rfc_8448(void **)
 {
 	static const char *const data = "1703030043"
 		"a23f7054b62c94d0affafe8228ba55cbefacea42f914aa66bcab3f2b9819a8a5"
@@ -98,7 +96,6 @@ static void test_records_of_rfc_8448(void **state)
 	uint8_t record[100];
 	size_t used;
 
-	(void)state;
 	r.way[MK_RECORD_OUT].next = 1;
 	for (int i = 0; i < 50; i++)
 		expected[i] = (char)i;
@@ -121,12 +118,11 @@ static void test_records_of_rfc_8448(void **state)
 }
 
 /* 5.2: GnuTLS puts in what ought to be there, and does not see it. */
-static void test_the_head_can_not_be_changed(void **state)
+static void test_the_head_can_not_be_changed(void **)
 {
 	static const int errors[] = { GNUTLS_E_UNEXPECTED_PACKET, GNUTLS_E_DECRYPTION_FAILED,
 		GNUTLS_E_DECRYPTION_FAILED };
 
-	(void)state;
 	for (size_t i = 0; i < sizeof errors / sizeof *errors; i++) {
 		struct mk_record r = rfc_8448();
 		char plain[MK_RECORD_PLAIN_MAX + 1];
@@ -142,13 +138,12 @@ static void test_the_head_can_not_be_changed(void **state)
 }
 
 /* More than have ciphers at a time. */
-static void test_many_take_turns(void **state)
+static void test_many_take_turns(void **)
 {
 	enum { MANY = 600 };
 	struct mk_record *r = mk_alloc(MANY * sizeof *r);
 	char first[100], out[100];
 
-	(void)state;
 	for (int i = 0; i < MANY; i++)
 		r[i] = rfc_8448();
 	for (int round = 0; round < 3; round++)
@@ -424,14 +419,13 @@ static void assert_same(const struct mk_buf *a, const struct mk_buf *b, const ch
 			b->n < 12 ? (int)b->n : 12, b->n < 12 ? b->p : b->p + b->n - 12);
 }
 
-static void test_as_with_gnutls(void **state)
+static void test_as_with_gnutls(void **)
 {
 	static const char *const ciphers[] = { "AES-256-GCM", "AES-128-GCM", "CHACHA20-POLY1305",
 		"AES-128-CCM" };
 	struct step *step = mk_alloc(sizeof *step);
 	static char text[40000];
 
-	(void)state;
 	for (size_t i = 0; i < sizeof text; i++)
 		text[i] = (char)any(256);
 	for (unsigned round = 0; round < 300; round++) {
@@ -476,14 +470,13 @@ static void test_as_with_gnutls(void **state)
 }
 
 /* 5.5 */
-static void test_a_key_serves_for_so_many_records(void **state)
+static void test_a_key_serves_for_so_many_records(void **)
 {
 	struct end *e = end_new(true, "NORMAL");
 	struct mk_record server = e->client;
 	char out[MK_RECORD_UPDATE + 100], plain[MK_RECORD_PLAIN_MAX + 1];
 	size_t used, n;
 
-	(void)state;
 	/* The other side of the same connection. */
 	memset(server.ciphers, 0, sizeof server.ciphers);
 	server.place = 0;
@@ -504,11 +497,10 @@ static void test_a_key_serves_for_so_many_records(void **state)
 }
 
 /* Messages without data, of both kinds, may only be so many. */
-static void test_floods_end(void **state)
+static void test_floods_end(void **)
 {
 	struct step *step = mk_alloc(sizeof *step);
 
-	(void)state;
 	for (int kind = 0; kind < 2; kind++) {
 		int n[2] = { 0, 0 };
 
@@ -532,11 +524,10 @@ static void test_floods_end(void **state)
 }
 
 /* Each of a million idle connections has one. */
-static void test_an_idle_session_is_small(void **state)
+static void test_an_idle_session_is_small(void **)
 {
 	struct end *e = end_new(true, "NORMAL");
 
-	(void)state;
 	mk_tls_login_done(e->server);
 	assert_true(malloc_usable_size(e->server) <= 296);
 	assert_int_equal(mk_tls_binding(e->server, "tls-exporter", &e->heard), -MK_ENOENT);

@@ -35,11 +35,10 @@ static struct mk_stanza *compact(const char *xml)
 	return c;
 }
 
-static void test_it_outlives_its_original_and_is_written_without_a_tree(void **state)
+static void test_it_outlives_its_original_and_is_written_without_a_tree(void **)
 {
 	struct mk_stanza *s = stanza(EVENT), *c = mk_stanza_compact(s), *again = mk_stanza_compact(s);
 
-	(void)state;
 	assert_ptr_equal(c, again);
 	assert_int_equal(mk_stanza_uid(c), mk_stanza_uid(s));
 	assert_int_equal(mk_stanza_time(c), mk_stanza_time(s));
@@ -56,7 +55,7 @@ static void test_it_outlives_its_original_and_is_written_without_a_tree(void **s
 	mk_stanza_unref(&again);
 }
 
-static void test_a_presence_is_made_again_from_its_summary(void **state)
+static void test_a_presence_is_made_again_from_its_summary(void **)
 {
 	const char *xml = "<presence xmlns='jabber:client' from='r@x.example/n'><x xmlns='urn:e'/>"
 		"</presence>";
@@ -64,7 +63,6 @@ static void test_a_presence_is_made_again_from_its_summary(void **state)
 	struct mk_stanza *again = mk_stanza_from_summary(mk_stanza_summary(c), mk_strz(xml), c->from,
 		MK_STR_NONE);
 
-	(void)state;
 	assert_int_equal(mk_stanza_summary(event), 0);
 	assert_int_equal((uint32_t)mk_stanza_summary(c), 1 << 10);   /* other nodes rely on it */
 	assert_string_equal(mk_stanza_write(arena, again).p, xml);
@@ -76,14 +74,13 @@ static void test_a_presence_is_made_again_from_its_summary(void **state)
 	mk_stanza_unref(&c);
 }
 
-static void test_a_headline_is_made_again_from_its_summary(void **state)
+static void test_a_headline_is_made_again_from_its_summary(void **)
 {
 	const char *xml = "<message xmlns='jabber:client' from='a@x.example' type='headline' id='1'/>";
 	struct mk_stanza *c = compact(xml);
 	struct mk_stanza *again = mk_stanza_from_summary(mk_stanza_summary(c), mk_strz(xml), c->from,
 		MK_STR("1"));
 
-	(void)state;
 	assert_int_not_equal(mk_stanza_summary(c), 0);
 	assert_true(again->type == c->type && again->match == c->match && again->flags == c->flags);
 	assert_string_equal(mk_stanza_id(again), "1");
@@ -92,12 +89,11 @@ static void test_a_headline_is_made_again_from_its_summary(void **state)
 	mk_stanza_unref(&c);
 }
 
-static void test_the_tree_of_a_clone_ends_with_it(void **state)
+static void test_the_tree_of_a_clone_ends_with_it(void **)
 {
 	struct mk_stanza *c = compact(EVENT), *clone = mk_stanza_clone(c), *again;
 	size_t bytes = mk_stanza_bytes_now(c);
 
-	(void)state;
 	assert_string_equal(mk_elem_write(arena, mk_stanza_elem(clone)).p, EVENT);
 	assert_true(mk_stanza_bytes_now(clone) > bytes);
 	assert_int_equal(mk_stanza_bytes(clone), mk_stanza_bytes(c));
@@ -111,7 +107,7 @@ static void test_the_tree_of_a_clone_ends_with_it(void **state)
 }
 
 /* A guard must not miss a child because of the way in which its sender wrote the namespace. */
-static void test_a_child_is_found_however_it_was_written(void **state)
+static void test_a_child_is_found_however_it_was_written(void **)
 {
 	static const struct { const char *child, *xmlns; } cases[] = {
 		{ "<c xmlns='urn:c'/>", "urn:c" },
@@ -124,7 +120,6 @@ static void test_a_child_is_found_however_it_was_written(void **state)
 		{ "<c/>", "jabber:client" },
 	};
 
-	(void)state;
 	for (size_t k = 0; k < sizeof cases / sizeof *cases; k++) {
 		struct mk_stanza *c = compact(mk_arena_printf(arena,
 			"<presence xmlns='jabber:client'>%s</presence>", cases[k].child));
@@ -137,7 +132,7 @@ static void test_a_child_is_found_however_it_was_written(void **state)
 }
 
 /* A collision in xmlns_bit would make each login parse the last items of all contacts. */
-static void test_guards_do_not_parse_a_last_item(void **state)
+static void test_guards_do_not_parse_a_last_item(void **)
 {
 	static const char *const wanted[] = { "urn:xmpp:sid:0", "urn:xmpp:hints", "urn:xmpp:carbons:2",
 		"urn:meerkat:pubsub", "http://jabber.org/protocol/muc#user", MK_NS_ROOM_NOTICE,
@@ -147,19 +142,17 @@ static void test_guards_do_not_parse_a_last_item(void **state)
 		"<event xmlns='http://jabber.org/protocol/pubsub#event'/><delay xmlns='urn:xmpp:delay'/>"
 		"</message>");
 
-	(void)state;
 	for (size_t k = 0; k < sizeof wanted / sizeof *wanted; k++)
 		assert_null(mk_stanza_child(c, NULL, wanted[k]));
 	assert_null(c->root);
 	mk_stanza_unref(&c);
 }
 
-static void test_text_is_read_with_another_sender(void **state)
+static void test_text_is_read_with_another_sender(void **)
 {
 	struct mk_stanza *s = NULL;
 	struct mk_jid *from;
 
-	(void)state;
 	assert_int_equal(mk_jid_parsez("c@x.example/r", &from), 0);
 	assert_int_equal(mk_stanza_read(MK_STR("<presence"), from, &s), -MK_EXML);
 	assert_int_equal(mk_stanza_read(MK_STR("<other xmlns='jabber:client'/>"), from, &s), -MK_EINVAL);
@@ -170,11 +163,10 @@ static void test_text_is_read_with_another_sender(void **state)
 	mk_jid_unref(&from);
 }
 
-static void test_edits_do_not_reach_the_compact_form(void **state)
+static void test_edits_do_not_reach_the_compact_form(void **)
 {
 	struct mk_stanza *s = stanza(EVENT), *c = mk_stanza_compact(s), *edited;
 
-	(void)state;
 	mk_elem_add(mk_stanza_edit(&s)->root, "new", "urn:new");
 	edited = mk_stanza_compact(s);
 	assert_non_null(mk_stanza_child(edited, "new", "urn:new"));
@@ -188,12 +180,11 @@ static void test_edits_do_not_reach_the_compact_form(void **state)
 	mk_stanza_unref(&edited);
 }
 
-static void test_what_the_journal_protects_keeps_its_object(void **state)
+static void test_what_the_journal_protects_keeps_its_object(void **)
 {
 	struct mk_stanza *s = stanza("<message xmlns='jabber:client' type='chat'><body>x</body></message>");
 	struct mk_stanza *c = mk_stanza_compact(s), *clone = mk_stanza_clone(c);
 
-	(void)state;
 	assert_ptr_equal(c, s);
 	assert_ptr_equal(clone, s);
 	mk_stanza_unref(&s);
@@ -212,9 +203,8 @@ static void *read_and_compact(void *c)
 	return (void *)root;
 }
 
-static void test_threads_get_one_tree(void **state)
+static void test_threads_get_one_tree(void **)
 {
-	(void)state;
 	for (int round = 0; round < 20; round++) {
 		struct mk_stanza *c = compact(EVENT);
 		pthread_t threads[4];
@@ -230,12 +220,11 @@ static void test_threads_get_one_tree(void **state)
 	}
 }
 
-static void test_equal_strings_are_one(void **state)
+static void test_equal_strings_are_one(void **)
 {
 	const char *a = mk_intern((struct mk_str){ "onetwo", 3 }), *b = mk_intern(MK_STR("one"));
 	const char *other = mk_intern(MK_STR("onetwo")), *none = mk_intern(MK_STR_NONE);
 
-	(void)state;
 	assert_ptr_equal(a, b);
 	assert_null(none);
 	mk_intern_release(&a);

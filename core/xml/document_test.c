@@ -76,9 +76,8 @@ static void assert_walk(const char *document, const char *expected)
 	}
 }
 
-static void test_elements_are_entered_read_or_left_out(void **state)
+static void test_elements_are_entered_read_or_left_out(void **)
 {
-	(void)state;
 	assert_walk("<?xml version='1.0'?>\n<!-- a --><A><b "
 		"c='1'>x<d/></b><skipped><a>y</a></skipped> <?pi?><C/>\n"
 		"<E><f/></E></A>\n", "A{}(<b c='1'>x<d/></b> C{}()E{}(<f/> ))");
@@ -86,9 +85,8 @@ static void test_elements_are_entered_read_or_left_out(void **state)
 	assert_walk("\xef\xbb\xbf<A>\r\n</A >", "A{}()");
 }
 
-static void test_namespaces_come_from_what_was_entered(void **state)
+static void test_namespaces_come_from_what_was_entered(void **)
 {
-	(void)state;
 	assert_walk("<A xmlns='urn:a' xmlns:p='urn:p'><b/><p:c p:d='1'/><E "
 		"xmlns='urn:e'><f/><p:g/></E><h/></A>",
 		"A{urn:a}(<b xmlns='urn:a'/> <c xmlns='urn:p' xmlns:a0='urn:p' a0:d='1'/> "
@@ -100,7 +98,7 @@ static void test_namespaces_come_from_what_was_entered(void **state)
 	assert_walk("<A><b><q:c/></b><d/></A>", "A{}(!wrong <d/> )");
 }
 
-static void test_what_is_wrong_is_told_with_its_line(void **state)
+static void test_what_is_wrong_is_told_with_its_line(void **)
 {
 	static const struct { const char *document, *expected; } wrong[] = {
 		{ "", "| line 1: there is no XML in it" },
@@ -123,7 +121,6 @@ static void test_what_is_wrong_is_told_with_its_line(void **state)
 		{ "\xff\xfe<", "| line 1: this is no XML in UTF-8; unpack it, or save it as UTF-8" },
 	};
 
-	(void)state;
 	for (size_t k = 0; k < sizeof wrong / sizeof *wrong; k++)
 		assert_walk(wrong[k].document, wrong[k].expected);
 }
@@ -143,9 +140,8 @@ static void assert_large(const char *filler, unsigned times)
 	mk_arena_free(&a);
 }
 
-static void test_a_large_element_is_left_out(void **state)
+static void test_a_large_element_is_left_out(void **)
 {
-	(void)state;
 	assert_large("0123456789", MK_DOCUMENT_ELEM / 10 + 1);
 	/* More elements than storage gives back. */
 	assert_large("<d/>", 70000);

@@ -13,16 +13,14 @@
 
 static struct mk_arena *a;
 
-static int setup(void **state)
+static int setup(void **)
 {
-	(void)state;
 	a = mk_arena_new();
 	return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-	(void)state;
 	mk_arena_free(&a);
 	return 0;
 }
@@ -46,7 +44,7 @@ static void is(struct mk_str got, const char *wanted)
 /* ---- XEP-0004 ---------------------------------------------------------------------- */
 
 /* Example 3, shortened: the form that a user submits. */
-static void test_a_submitted_form_is_read(void **state)
+static void test_a_submitted_form_is_read(void **)
 {
 	struct mk_elem *command = read_elem("<command xmlns='http://jabber.org/protocol/commands'>"
 		"<x xmlns='jabber:x:data' type='submit'><field var='FORM_TYPE' type='hidden'>"
@@ -56,7 +54,6 @@ static void test_a_submitted_form_is_read(void **state)
 	struct mk_elem *x = mk_form_find(command, "jabber:bot");
 	bool value = false;
 
-	(void)state;
 	assert_non_null(x);
 	assert_ptr_equal(mk_form_find(command, NULL), x);
 	assert_null(mk_form_find(command, "jabber:cat"));
@@ -74,11 +71,10 @@ static void test_a_submitted_form_is_read(void **state)
 	assert_int_equal(mk_form_bool(MK_STR_NONE, &value), -MK_EINVAL);
 }
 
-static void test_a_form_is_built(void **state)
+static void test_a_form_is_built(void **)
 {
 	struct mk_elem *query = mk_elem_new(a, "query", "urn:x"), *f;
 
-	(void)state;
 	f = mk_form_add(query, "form", "jabber:bot");
 	f = mk_form_add_field(f, "maxsubs", "list-single", "Maximum", "20");
 	mk_form_add_option(f, "10", "10");
@@ -130,9 +126,8 @@ static struct mk_str letter(void *arg, uint32_t k)
 	return (struct mk_str){ letters + k, 1 };
 }
 
-static void test_pages_of_a_list(void **state)
+static void test_pages_of_a_list(void **)
 {
-	(void)state;
 	for (size_t k = 0; k < sizeof rows / sizeof *rows; k++) {
 		struct mk_elem *query = read_elem(mk_arena_printf(a, "<query xmlns='urn:x'>%s</query>",
 			rows[k].request));
@@ -148,11 +143,10 @@ static void test_pages_of_a_list(void **state)
 }
 
 /* Examples 4 and 14. */
-static void test_the_set_of_an_answer(void **state)
+static void test_the_set_of_an_answer(void **)
 {
 	struct mk_elem *query = mk_elem_new(a, "query", "urn:x");
 
-	(void)state;
 	mk_rsm_write(query, MK_STR("stpeter@jabber.org"), MK_STR("peterpan@neverland.lit"), 0, 800);
 	mk_rsm_write(query, MK_STR_NONE, MK_STR_NONE, -1, 800);
 	mk_rsm_write(query, MK_STR("a"), MK_STR("b"), -1, -1);
@@ -164,14 +158,13 @@ static void test_the_set_of_an_answer(void **state)
 
 /* ---- XEP-0203 ---------------------------------------------------------------------- */
 
-static void test_delay_stamps(void **state)
+static void test_delay_stamps(void **)
 {
 	struct mk_elem *m = read_elem("<message xmlns='jabber:client'><body/>"
 		"<delay xmlns='urn:xmpp:delay' from='capulet.com' stamp='2002-09-10T23:08:25Z'/>"
 		"<delay xmlns='urn:xmpp:delay' stamp='yesterday'/></message>");
 	int64_t ms = 0;
 
-	(void)state;
 	assert_int_equal(mk_delay_find(m, MK_STR("montague.net"), &ms), -MK_ENOENT);
 	assert_int_equal(mk_delay_find(m, MK_STR("capulet.com"), &ms), 0);
 	assert_int_equal(ms, INT64_C(1031699305000));

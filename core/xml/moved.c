@@ -164,11 +164,10 @@ struct mk_stanza *mk_moved_stanza(int64_t uid, int64_t time_ms, bool is_renamed,
 static bool is_held(const struct one *one) { return atomic_load(&one->stanza->refs) > 1; }
 
 /* Settles the stanzas of one uid. Edited copies go first, since they hold references to their originals. */
-static bool settle(struct mk_map_node *n, void *arg)
+static bool settle(struct mk_map_node *n, void *)
 {
 	struct all *all = MK_CONTAINER(n, struct all, node);
 
-	(void)arg;
 	for (struct one **p = &all->first, *one; (one = *p) != NULL;) {
 		if (one->is_kept || is_held(one)) {
 			p = &one->next;
@@ -193,12 +192,11 @@ void mk_moved_settle(void)
 	mk_map_each(&moved.by_uid, settle, NULL);
 }
 
-static bool forget(struct mk_map_node *n, void *arg)
+static bool forget(struct mk_map_node *n, void *)
 {
 	struct all *all = MK_CONTAINER(n, struct all, node);
 	struct one *one;
 
-	(void)arg;
 	mk_map_remove(&moved.by_uid, n);
 	while ((one = all->first) != NULL) {
 		all->first = one->next;

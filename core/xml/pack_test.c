@@ -151,12 +151,11 @@ static void read_anything(const char *p, size_t n)
 	free(exact);
 }
 
-static void test_any_values_come_back(void **state)
+static void test_any_values_come_back(void **)
 {
 	struct mk_pack *p = mk_pack_new(false);
 	struct value v[40];
 
-	(void)state;
 	for (unsigned seed = 1; seed <= 500; seed++) {
 		state_of_dice = seed;
 		mk_pack_clear(p);
@@ -181,11 +180,10 @@ static void test_any_values_come_back(void **state)
 	mk_pack_free(&p);
 }
 
-static void test_limits(void **state)
+static void test_limits(void **)
 {
 	struct mk_pack *p = mk_pack_new(false);
 
-	(void)state;
 	mk_pack_int(p, 10);
 	struct mk_unpack u = { .p = p->p, .end = p->p + p->n };
 	assert_int_equal(mk_unpack_int(&u, 0, 9), 0);
@@ -197,12 +195,11 @@ static void test_limits(void **state)
 	mk_pack_free(&p);
 }
 
-static void test_a_moment_stays_the_same(void **state)
+static void test_a_moment_stays_the_same(void **)
 {
 	struct mk_pack *p = mk_pack_new(false);
 	mk_usec at = mk_now_usec() - 5000000;
 
-	(void)state;
 	mk_pack_usec(p, at);
 	mk_pack_usec(p, 0);
 	struct mk_unpack u = { .p = p->p, .end = p->p + p->n };
@@ -242,9 +239,8 @@ static struct mk_stanza *from_journal(const struct mk_stanza *s)
 }
 
 static unsigned retired;
-static void retire(const struct mk_stanza_record *r)
+static void retire(const struct mk_stanza_record *)
 {
-	(void)r;
 	retired++;
 }
 
@@ -257,13 +253,12 @@ static void route(void *arg, struct mk_stanza *s)
 	strncat(routed, body.p, body.n);
 }
 
-static void test_a_stanza_keeps_its_record(void **state)
+static void test_a_stanza_keeps_its_record(void **)
 {
 	struct mk_stanza *one = message("b@example.org", "1"), *two = message("b@example.org", "2"),
 		*three = message("c@example.org", "3"), *edited = mk_stanza_ref(one), *s[4];
 	struct mk_pack *p = mk_pack_new(false);
 
-	(void)state;
 	mk_stanza_retire = retire;
 	mk_stanza_uid(one);
 	mk_stanza_seal(one);
@@ -306,13 +301,12 @@ static void test_a_stanza_keeps_its_record(void **state)
 }
 
 /* Its reader could not read the rest, and let go of it. */
-static void test_what_nobody_has_kept_is_routed(void **state)
+static void test_what_nobody_has_kept_is_routed(void **)
 {
 	struct mk_stanza *one = message("b@example.org", "1"), *two = message("b@example.org", "2"),
 		*edited = mk_stanza_ref(two), *s;
 	struct mk_pack *p = mk_pack_new(false);
 
-	(void)state;
 	routed[0] = '\0';
 	mk_stanza_uid(two);
 	mk_stanza_seal(two);

@@ -10,9 +10,8 @@
 
 void mk_refusal_mark(struct mk_stanza *s) { mk_elem_add(mk_stanza_root(s), MARK, NS_REFUSAL); }
 
-static bool is_mark(const struct mk_elem *e, void *arg)
+static bool is_mark(const struct mk_elem *e, void *)
 {
-	(void)arg;
 	return mk_elem_is(e, MARK, NS_REFUSAL);
 }
 

@@ -191,11 +191,10 @@ bool mk_retraction_select(const struct mk_retraction *r, struct mk_retractable *
 	return found != n;
 }
 
-static bool is_content(const struct mk_elem *e, void *arg)
+static bool is_content(const struct mk_elem *e, void *)
 {
 	static const char *const kept[] = { NS_SID, NS_OCCUPANT, NS_CORRECT, MK_NS_DELAY, MK_NS_ROOM_NOTICE };
 
-	(void)arg;
 	for (size_t k = 0; k < sizeof kept / sizeof *kept; k++)
 		if (mk_streq(mk_elem_xmlns(e), kept[k]))
 			return false;

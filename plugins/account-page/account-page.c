@@ -30,9 +30,8 @@ static const char *refusal(struct mk_inst *i, const struct mk_self_service_reque
 	return NULL;
 }
 
-static void requirements(struct mk_requirements *r, const void *conf)
+static void requirements(struct mk_requirements *r, const void *)
 {
-	(void)conf;
 	if (mk_require_route(r, "account", "nobody can open the account page"))
 		mk_require_route(r, "api", "nobody can log in to the account page");
 }

@@ -120,11 +120,10 @@ static void on_tick(struct mk_inst *i, struct mk_store *st)
 		status_update_gauges(i);
 }
 
-static int reload(struct mk_inst *i, const void *conf, struct mk_diag *d)
+static int reload(struct mk_inst *i, const void *, struct mk_diag *)
 {
 	struct acme *acme = mk_inst_data(i);
 
-	(void)conf, (void)d;
 	acme->reloaded_at = mk_now_usec();
 	acme->has_work = true;
 	return 0;

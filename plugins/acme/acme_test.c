@@ -22,12 +22,11 @@ static struct situation at(int64_t now)
 		.wanted = "a.test muc.a.test new.a.test" };
 }
 
-static void test_at_most_four_validations_fail_in_an_hour_even_if_dns_keeps_changing(void **state)
+static void test_at_most_four_validations_fail_in_an_hour_even_if_dns_keeps_changing(void **)
 {
 	struct record r = { .names = "" };
 	int64_t attempts[60] = { 0 };
 
-	(void)state;
 	for (struct situation s = at(DAY); s.now < 31 * DAY; s.now += MINUTE, s.dns_hash++) {
 		if (!policy_may_attempt(&r, &s))
 			continue;
@@ -40,12 +39,11 @@ static void test_at_most_four_validations_fail_in_an_hour_even_if_dns_keeps_chan
 	assert_true(r.failures > 30);
 }
 
-static void test_what_shortens_the_back_off(void **state)
+static void test_what_shortens_the_back_off(void **)
 {
 	struct record r = { .failures = 8, .attempted_at = DAY, .retry_at = DAY + 6 * HOUR };
 	struct situation s = at(DAY + HOUR);
 
-	(void)state;
 	assert_false(policy_may_attempt(&r, &s));
 	s.dns_hash = 1;
 	assert_true(policy_may_attempt(&r, &s));
@@ -57,11 +55,10 @@ static void test_what_shortens_the_back_off(void **state)
 	assert_false(policy_may_attempt(&r, &s));
 }
 
-static void test_a_failing_name_is_dropped_only_near_expiry(void **state)
+static void test_a_failing_name_is_dropped_only_near_expiry(void **)
 {
 	const struct situation due = at(61 * DAY), late = at(76 * DAY), last = at(86 * DAY);
 
-	(void)state;
 	assert_true(policy_may_replace(arena, &issued, &due, issued.names));
 	assert_false(policy_may_replace(arena, &issued, &due, "a.test"));
 	assert_true(policy_may_replace(arena, &issued, &late, "a.test"));
@@ -69,22 +66,20 @@ static void test_a_failing_name_is_dropped_only_near_expiry(void **state)
 	assert_true(policy_may_replace(arena, &issued, &last, "muc.a.test"));
 }
 
-static void test_an_order_needs_a_reason(void **state)
+static void test_an_order_needs_a_reason(void **)
 {
 	struct situation s = at(DAY);
 
-	(void)state;
 	assert_false(policy_is_useful(arena, &issued, &s, issued.names));
 	assert_true(policy_is_useful(arena, &issued, &s, s.wanted));
 	s.directory = "another ca";
 	assert_true(policy_is_useful(arena, &issued, &s, issued.names));
 }
 
-static void test_the_time_of_renewal(void **state)
+static void test_the_time_of_renewal(void **)
 {
 	const struct situation s = at(MINUTE);
 
-	(void)state;
 	assert_int_equal(policy_renew_at(&issued, &s, 0, 0), 60 * DAY);
 	assert_in_range(policy_renew_at(&issued, &s, 10 * DAY, 11 * DAY), 10 * DAY, 11 * DAY);
 	assert_int_equal(policy_renew_at(&issued, &s, 100 * DAY, 101 * DAY), 81 * DAY);
@@ -93,12 +88,11 @@ static void test_the_time_of_renewal(void **state)
 	assert_true(policy_is_overdue(&issued, 64 * DAY));
 }
 
-static void test_the_default_budget_stays_below_300_orders_in_three_hours(void **state)
+static void test_the_default_budget_stays_below_300_orders_in_three_hours(void **)
 {
 	int64_t spent_until = 0;
 	int orders = 0;
 
-	(void)state;
 	for (int64_t now = DAY; now <= DAY + 3 * HOUR; now += 1000)
 		for (; policy_has_budget(spent_until, 60, now); orders++)
 			spent_until = policy_spend(spent_until, 60, now);
@@ -106,7 +100,7 @@ static void test_the_default_budget_stays_below_300_orders_in_three_hours(void *
 }
 
 /* The example of RFC 9773, whose serial number needs a leading zero. */
-static void test_the_id_of_a_certificate(void **state)
+static void test_the_id_of_a_certificate(void **)
 {
 	static const char pem[] = "-----BEGIN CERTIFICATE-----\n"
 		"MIIBQzCB66ADAgECAgUAh2VDITAKBggqhkjOPQQDAjAVMRMwEQYDVQQDEwpFeGFt\n"
@@ -119,17 +113,15 @@ static void test_the_id_of_a_certificate(void **state)
 		"-----END CERTIFICATE-----\n";
 	struct leaf leaf;
 
-	(void)state;
 	assert_true(keys_read_leaf(arena, pem, &leaf));
 	assert_string_equal(leaf.id, "aYhba4dGQEHhs3uEe6CuLN4ByNQ.AIdlQyE");
 	assert_false(keys_read_leaf(arena, "", &leaf));
 }
 
-static void test_a_certificate_matches_only_its_key(void **state)
+static void test_a_certificate_matches_only_its_key(void **)
 {
 	struct mk_certificate c;
 
-	(void)state;
 	assert_true(keys_challenge_certificate(arena, "a.test", "token.thumbprint", &c));
 	assert_true(keys_match(&c));
 	c.key = keys_generate(arena);

@@ -31,13 +31,12 @@ static bool uninstall(void *inst, const char *host, const struct mk_json *answer
 	return true;
 }
 
-static void on_message(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void on_message(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
 	struct acme *acme = mk_inst_data(i);
 	int r;
 
-	(void)e;
 	pthread_mutex_lock(&acme->lock);
 	mk_json_each(acme->challenges, uninstall, i);
 	mk_json_free(&acme->challenges);

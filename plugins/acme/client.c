@@ -24,9 +24,8 @@ static const struct mk_http_temporary temporary[] = { { 404, 404, RETRY_FIRST_MS
 	{ 408, 408, RETRY_FIRST_MS }, { 500, 504, RETRY_FIRST_MS }, { 0 } };
 static const struct mk_http_policy policy = { .size = sizeof policy, .temporary = temporary };
 
-static const struct mk_http_policy *policy_of(const char *group)
+static const struct mk_http_policy *policy_of(const char *)
 {
-	(void)group;
 	return &policy;
 }
 

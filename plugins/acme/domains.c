@@ -268,13 +268,12 @@ void domains_request(struct mk_inst *i, const char *domain)
 	mk_cluster_tell(i, &m);
 }
 
-static void on_request(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
-	struct mk_cluster_question *q)
+static void on_request(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *,
+	struct mk_cluster_question *)
 {
 	struct acme *acme = mk_inst_data(i);
 	struct domain *d;
 
-	(void)e, (void)q;
 	pthread_mutex_lock(&acme->lock);
 	d = &entry_get(acme, m->bytes)->domain;
 	d->requested_at = mk_wall_ms();
@@ -284,10 +283,9 @@ static void on_request(struct mk_inst *i, const struct mk_cluster_msg *m, struct
 	acme->has_work = true;
 }
 
-static int on_domains_changed(struct mk_inst *i, struct mk_store *st, const struct mk_domain_info *v,
+static int on_domains_changed(struct mk_inst *i, struct mk_store *, const struct mk_domain_info *v,
 	uint32_t n)
 {
-	(void)st;
 	for (uint32_t k = 0; k < n; k++)
 		mk_cluster_forget(i, CACHE, mk_strz(v[k].name));
 	return 0;

@@ -11,13 +11,12 @@
 /* The hashes are summed, because resolvers shuffle their answers. */
 static int64_t hash_of(struct mk_str address) { return (int64_t)mk_fnv32(0, address) + 1; }
 
-static void on_found(struct mk_inst *i, const struct mk_names_answer *a, void *call)
+static void on_found(struct mk_inst *, const struct mk_names_answer *a, void *call)
 {
 	bool has_answer = a->status == MK_NAMES_FOUND || a->status == MK_NAMES_NO_DOMAIN ||
 		a->status == MK_NAMES_NO_SERVICE;
 	int64_t sum = 0;
 
-	(void)i;
 	for (uint32_t k = 0; k < a->n; k++)
 		sum += hash_of(mk_strz(a->place[k]->address));
 	wait_finish(call, has_answer ? sum : -MK_EIO);

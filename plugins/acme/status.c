@@ -117,12 +117,11 @@ void status_clear_gauges(struct mk_inst *i)
 		mk_gauge_set(i, &gauge, "state", states[state].name, 0);
 }
 
-void status_health(struct mk_inst *i, struct mk_check *c, struct mk_store *st)
+void status_health(struct mk_inst *i, struct mk_check *c, struct mk_store *)
 {
 	const struct settings *s = mk_inst_conf(i);
 	unsigned count[STATES] = { 0 };
 
-	(void)st;
 	survey(i, c, count);
 	if (count[VALID] > 0)
 		mk_check_report(c, MK_CHECK_OK, "acme", s->directory, NULL,

@@ -38,11 +38,10 @@ void wait_finish(struct call *c, int64_t result)
 	call_unref(c);
 }
 
-static void on_worker(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *address, void *call)
+static void on_worker(struct mk_inst *i, struct mk_entity *, const struct mk_jid *, void *call)
 {
 	struct call *c = call;
 
-	(void)e, (void)address;
 	c->fn(i, c->text, c);
 }
 

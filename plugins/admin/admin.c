@@ -92,9 +92,8 @@ static int store_configured(struct mk_inst *i, struct mk_store *st, const struct
 	return r;
 }
 
-static int store_now(struct mk_inst *i, struct mk_store *st, void *data)
+static int store_now(struct mk_inst *i, struct mk_store *st, void *)
 {
-	(void)data;
 	return store_configured(i, st, mk_inst_conf(i));
 }
 
@@ -102,7 +101,7 @@ static bool store_work(struct mk_inst *i, struct mk_store *st, void *data)
 {
 	return store_now(i, st, data) == 0;
 }
-static void store_done(struct mk_inst *i, void *data) { (void)i, (void)data; }
+static void store_done(struct mk_inst *, void *) { }
 
 int admin_store_configured(struct mk_inst *i)
 {
@@ -112,9 +111,8 @@ int admin_store_configured(struct mk_inst *i)
 }
 
 /* A job stores the list afterwards. Until then, a demotion would look as if this plugin did not run. */
-static int reload(struct mk_inst *i, const void *conf, struct mk_diag *d)
+static int reload(struct mk_inst *i, const void *conf, struct mk_diag *)
 {
-	(void)d;
 	return store_configured(i, NULL, conf);
 }
 
@@ -146,11 +144,10 @@ static void list_configured(struct mk_cmd *c, const struct mk_conf_list *l, cons
 	}
 }
 
-static int run_configured(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+static int run_configured(struct mk_inst *i, struct mk_cmd *c, struct mk_store *)
 {
 	const struct admin_conf *conf = mk_inst_conf(i);
 
-	(void)st;
 	list_configured(c, &conf->administrators, "server");
 	list_configured(c, &conf->domain_administrators, "domain");
 	return 0;

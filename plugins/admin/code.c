@@ -93,11 +93,10 @@ static void note_given(const struct mk_jid *session)
 
 /* Forget the code: the next session with this resource may belong to somebody who knows only the
  * password. */
-static void on_close(struct mk_inst *i, const struct mk_ev_session *ev)
+static void on_close(struct mk_inst *, const struct mk_ev_session *ev)
 {
 	const struct mk_jid *jid = mk_session_jid(ev->session);
 
-	(void)i;
 	pthread_mutex_lock(&given.lock);
 	for (uint32_t k = 0; k < CALLS; k++)
 		if (given.jid[k] != NULL && mk_jid_eq(given.jid[k], jid))
@@ -106,9 +105,8 @@ static void on_close(struct mk_inst *i, const struct mk_ev_session *ev)
 }
 
 /* A code of the old secret counts no longer. */
-static void on_changed(struct mk_inst *i, const struct mk_rights_change *c)
+static void on_changed(struct mk_inst *, const struct mk_rights_change *c)
 {
-	(void)i;
 	if (c->reason != MK_CHANGE_CREDENTIALS)
 		return;
 	pthread_mutex_lock(&given.lock);
@@ -139,14 +137,13 @@ void admin_code_stop(struct mk_inst *i)
 		mk_jid_unref(&given.jid[k]);
 }
 
-bool admin_lacks_code(struct mk_inst *i, const struct mk_adhoc *h, struct mk_adhoc_call *c,
+bool admin_lacks_code(struct mk_inst *, const struct mk_adhoc *h, struct mk_adhoc_call *c,
 	struct mk_store *st)
 {
 	struct mk_jid *who;
 	enum mk_auth_answer has;
 	const char *secret;
 
-	(void)i;
 	if (has_given(h->from(c)))
 		return false;
 	who = mk_jid_to_bare(h->from(c));
@@ -212,14 +209,13 @@ static const char *url_of(struct mk_arena *a, const struct mk_jid *who, const ch
 	return mk_arena_printf(a, "otpauth://totp/Meerkat:%s?secret=%s&issuer=Meerkat", name, secret);
 }
 
-static int run_prepare(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+static int run_prepare(struct mk_inst *, struct mk_cmd *c, struct mk_store *st)
 {
 	const struct mk_jid *who = mk_cmd_arg_jid(c, "jid");
 	struct mk_arena *a = mk_store_arena(st);
 	const char *secret = totp_new(a), *url = url_of(a, who, secret);
 	int r = check_address(c, who);
 
-	(void)i;
 	if (r < 0)
 		return r;
 	mk_cmd_str(c, "secret", secret);
@@ -269,26 +265,24 @@ static int run_make(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	return 0;
 }
 
-static int run_status(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+static int run_status(struct mk_inst *, struct mk_cmd *c, struct mk_store *st)
 {
 	const char *secret;
 	enum mk_auth_answer has = secret_of(st, mk_cmd_arg_jid(c, "jid"), &secret);
 
-	(void)i;
 	if (has == MK_AUTH_LATER)
 		return cmd_no_storage(c);
 	mk_cmd_bool(c, "enabled", has == MK_AUTH_YES);
 	return 0;
 }
 
-static int run_remove(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+static int run_remove(struct mk_inst *, struct mk_cmd *c, struct mk_store *st)
 {
 	const struct mk_jid *who = mk_cmd_arg_jid(c, "jid");
 	const struct mk_value key[] = KEY(who);
 	const char *secret;
 	enum mk_auth_answer has = secret_of(st, who, &secret);
 
-	(void)i;
 	if (has == MK_AUTH_UNKNOWN)
 		return mk_cmd_fail(c, -MK_ENOENT, "%s needs no code", mk_jid_full(who));
 	/* The secret goes only once its sessions have ended. The second call ends those opened meanwhile. */

@@ -115,11 +115,10 @@ static int store_granted(struct mk_store *st, const struct grant *list)
 }
 
 /* There are few grants, so it reads all of them. */
-static int load(struct mk_inst *i, struct mk_store *st, const char *key)
+static int load(struct mk_inst *, struct mk_store *st, const char *)
 {
 	struct grant *stored = NULL, *old;
 
-	(void)i, (void)key;
 	if (mk_removal_each_row(st, &admin_grant_table, add_row, &stored) < 0) {
 		list_free(&stored);
 		return -MK_EAGAIN;
@@ -212,9 +211,8 @@ static int run_revoke(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	return r < 0 ? mk_cmd_fail(c, r, "%s has no granted rights", mk_jid_full(account)) : 0;
 }
 
-static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+static int run_list(struct mk_inst *, struct mk_cmd *c, struct mk_store *)
 {
-	(void)i, (void)st;
 	pthread_rwlock_rdlock(&lock);
 	for (const struct grant *g = grants; g != NULL; g = g->next) {
 		mk_cmd_row(c);
@@ -251,8 +249,7 @@ int admin_grants_start(struct mk_inst *i)
 	return r < 0 ? r : mk_table_cache_add(i, &spec, &cache);
 }
 
-void admin_grants_unload(struct mk_module *m)
+void admin_grants_unload(struct mk_module *)
 {
-	(void)m;
 	list_free(&grants);
 }

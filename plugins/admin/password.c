@@ -46,14 +46,13 @@ static bool fits(struct mk_store *st, struct mk_str keys, struct mk_str password
 	return is;
 }
 
-enum mk_auth_answer admin_password(struct mk_inst *i, struct mk_store *st, const struct mk_jid *name,
+enum mk_auth_answer admin_password(struct mk_inst *, struct mk_store *st, const struct mk_jid *name,
 	struct mk_str password)
 {
 	const struct mk_value key[] = { mk_text(mk_jid_domain(name)) };
 	struct mk_row row;
 	enum mk_store_status s;
 
-	(void)i;
 	if (!mk_str_eqz(mk_jid_local(name), NAME))
 		return MK_AUTH_UNKNOWN;
 	s = mk_get(st, &table, key, &row);
@@ -74,7 +73,7 @@ int admin_password_remove(struct mk_store *st, const struct mk_jid *domain)
 }
 
 /* Only an import writes the row without changing the domain's record, which so tells whose password it is. */
-static int import(struct mk_inst *i, struct mk_store *st, const struct mk_jid *domain,
+static int import(struct mk_inst *, struct mk_store *st, const struct mk_jid *domain,
 	const struct mk_elem *e, struct mk_portable *p)
 {
 	const struct mk_str text = mk_elem_text(e);
@@ -84,7 +83,6 @@ static int import(struct mk_inst *i, struct mk_store *st, const struct mk_jid *d
 	struct mk_scram_keys own;
 	struct mk_row old;
 
-	(void)i;
 	if (n < 0 || mk_jid_local(domain).n != 0)
 		return -MK_EINVAL;
 	const struct mk_value row[] = { mk_text(mk_jid_domain(domain)), mk_blob(keys, (size_t)n) };
@@ -143,7 +141,7 @@ static int store(struct mk_cmd *c, struct mk_store *st, const struct mk_jid *dom
 	return is_done ? 0 : cmd_no_storage(c);
 }
 
-static int run_set(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+static int run_set(struct mk_inst *, struct mk_cmd *c, struct mk_store *st)
 {
 	const struct mk_jid *domain = mk_cmd_arg_jid(c, "domain");
 	uint8_t keys[MK_SCRAM_KEYS_MAX];
@@ -151,7 +149,6 @@ static int run_set(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	struct mk_str prepared;
 	int r;
 
-	(void)i;
 	if (mk_domain_type(domain) == NULL)
 		return mk_cmd_fail(c, -MK_ENOENT, "this server does not serve %s", mk_jid_full(domain));
 	if (mk_saslprep(mk_store_arena(st), mk_strz(mk_cmd_arg(c, "password")), &prepared) < 0 ||
@@ -164,12 +161,11 @@ static int run_set(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	return r;
 }
 
-static int run_remove(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+static int run_remove(struct mk_inst *, struct mk_cmd *c, struct mk_store *st)
 {
 	const struct mk_jid *domain = mk_cmd_arg_jid(c, "domain");
 	int r = admin_password_remove(st, domain);
 
-	(void)i;
 	if (r == -MK_ENOENT)
 		return mk_cmd_fail(c, -MK_ENOENT, "%s has no such password", mk_jid_full(domain));
 	return r < 0 ? cmd_no_storage(c) : 0;

@@ -60,14 +60,13 @@ static int check_generation(struct mk_store *st, const struct mk_jid *domain, co
 	return -MK_EAGAIN;
 }
 
-int admin_setter_get(struct mk_inst *i, struct mk_store *st, const struct mk_jid *domain,
+int admin_setter_get(struct mk_inst *, struct mk_store *st, const struct mk_jid *domain,
 	struct mk_jid **account_out)
 {
 	const struct mk_value key[] = { mk_textz("*"), mk_text(mk_jid_domain(domain)) };
 	struct mk_row row;
 	enum mk_store_status s = mk_get(st, &admin_setter_table, key, &row);
 
-	(void)i;
 	if (s != MK_STORE_OK)
 		return mk_store_failure(s);
 	if (mk_jid_parse(mk_value_str(&row.v[SETTER]), account_out) < 0)

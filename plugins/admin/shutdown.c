@@ -22,11 +22,10 @@ static void on_due(struct mk_inst *i, void *command)
 	mk_command_run(i, command, NULL, on_result, command);
 }
 
-static void start_timer(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *admin, void *data)
+static void start_timer(struct mk_inst *i, struct mk_entity *, const struct mk_jid *admin, void *data)
 {
 	struct plan *p = data;
 
-	(void)e;
 	mk_log(i, MK_NOTICE, "command scheduled", "command=%s delay_s=%lld by=%s", p->command,
 		(long long)p->delay_s, mk_jid_full(admin));
 	mk_timer_start(i, p->delay_s * 1000, on_due, (void *)p->command);

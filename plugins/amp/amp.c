@@ -389,14 +389,11 @@ static enum mk_verdict on_deliver(struct mk_inst *i, struct mk_ev_stanza *ev)
 
 /* ---- discovery (3.1.1, 8) ----------------------------------------------------------------------- */
 
-static void details(struct mk_inst *i, const struct mk_jid *about, const char *node,
-	const struct mk_jid *asker, struct mk_elem *query)
+static void details(struct mk_inst *, const struct mk_jid *, const char *node,
+	const struct mk_jid *, struct mk_elem *query)
 {
 	struct mk_elem *e;
 
-	(void)i;
-	(void)about;
-	(void)asker;
 	if (!mk_streq(node, NS_AMP))
 		return;
 	e = mk_elem_add(query, "identity", NULL);

@@ -148,9 +148,8 @@ static void step(struct mk_inst *i, struct mk_store *st)
 		state->seen_news = now;
 }
 
-static void on_news(struct mk_inst *i, struct mk_str key)
+static void on_news(struct mk_inst *, struct mk_str)
 {
-	(void)i, (void)key;
 	atomic_fetch_add(&news, 1);
 }
 
@@ -338,11 +337,10 @@ static void store_rest(struct mk_inst *i, struct mk_store *st, void *data)
 			mk_jid_full(r->domain), r->after);
 }
 
-static void rest_free(struct mk_inst *i, void *data)
+static void rest_free(struct mk_inst *, void *data)
 {
 	struct rest *r = data;
 
-	(void)i;
 	mk_jid_unref(&r->domain);
 	mk_free(r->subject);
 	mk_free(r->text);
@@ -367,7 +365,7 @@ void broadcast_resume(struct mk_inst *i, const struct mk_jid *domain, const stru
 	mk_job(i, store_rest, rest_free, r);
 }
 
-static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+static int run_list(struct mk_inst *, struct mk_cmd *c, struct mk_store *st)
 {
 	static const struct { const char *key; int column; } texts[] = { { "name", B_NAME },
 		{ "subject", B_SUBJECT }, { "text", B_TEXT }, { "from", B_SENDER }, { "node", B_NODE },
@@ -375,7 +373,6 @@ static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	struct mk_rows rows;
 	int r = read_rows(c, st, &rows);
 
-	(void)i;
 	for (uint32_t k = 0; r == 0 && k < rows.n; k++) {
 		const struct mk_value *v = rows.row[k].v;
 
@@ -393,14 +390,13 @@ static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	return r;
 }
 
-static int run_end(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+static int run_end(struct mk_inst *, struct mk_cmd *c, struct mk_store *st)
 {
 	struct mk_value v[B_COLUMNS];
 	struct mk_rows rows;
 	enum mk_store_status s = MK_STORE_CONFLICT;
 	int r = 0;
 
-	(void)i;
 	/* Retry on conflicts: the running broadcast keeps updating its row. */
 	MK_UPDATE(&broadcast_table, mk_strz(mk_cmd_arg(c, "domain")), MK_STR_NONE, s == MK_STORE_CONFLICT) {
 		if ((r = read_rows(c, st, &rows)) < 0)
@@ -426,13 +422,12 @@ static bool is_among(const char *ids, int64_t id)
 	return ids == NULL;
 }
 
-static int run_remove(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+static int run_remove(struct mk_inst *, struct mk_cmd *c, struct mk_store *st)
 {
 	const char *ids = mk_cmd_arg(c, "ids");
 	struct mk_rows rows;
 	int r = read_rows(c, st, &rows);
 
-	(void)i;
 	for (uint32_t k = 0; r == 0 && k < rows.n; k++) {
 		const struct mk_value *v = rows.row[k].v;
 

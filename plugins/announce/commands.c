@@ -72,12 +72,11 @@ static struct call *call_read(struct mk_str bytes)
 	return c;
 }
 
-static void on_online(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
-	struct mk_cluster_question *q)
+static void on_online(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *,
+	struct mk_cluster_question *)
 {
 	struct call *c = call_read(m->bytes);
 
-	(void)e, (void)q;
 	if (c != NULL)
 		mk_sessions_visit(i, add_session, c, call_free);
 }
@@ -126,13 +125,12 @@ static enum mk_store_status find(struct mk_store *st, const struct mk_jid *domai
 	return mk_get(st, &motd_table, key, row);
 }
 
-static int run_motd(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+static int run_motd(struct mk_inst *, struct mk_cmd *c, struct mk_store *st)
 {
 	const struct mk_jid *domain = mk_cmd_arg_jid(c, "domain");
 	struct mk_row row;
 	enum mk_store_status s = find(st, domain, &row);
 
-	(void)i;
 	if (s == MK_STORE_NOTFOUND)
 		return mk_cmd_fail(c, -MK_ENOENT, "%s has no message of the day", mk_jid_full(domain));
 	if (s != MK_STORE_OK)
@@ -169,13 +167,12 @@ static int run_set(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	return 0;
 }
 
-static int run_remove(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+static int run_remove(struct mk_inst *, struct mk_cmd *c, struct mk_store *st)
 {
 	const struct mk_jid *domain = mk_cmd_arg_jid(c, "domain");
 	const struct mk_value key[] = { mk_text(mk_jid_domain(domain)) };
 	enum mk_store_status s = mk_delete(st, &motd_table, key);
 
-	(void)i;
 	if (s == MK_STORE_NOTFOUND)
 		return mk_cmd_fail(c, -MK_ENOENT, "%s has no message of the day", mk_jid_full(domain));
 	if (s != MK_STORE_OK)

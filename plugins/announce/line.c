@@ -105,11 +105,10 @@ static void offer_motd(struct mk_inst *i, struct mk_store *st, void *data)
 	mk_metric_add(i, MOTDS, 1);
 }
 
-static void offer_free(struct mk_inst *i, void *data)
+static void offer_free(struct mk_inst *, void *data)
 {
 	struct offer *o = data;
 
-	(void)i;
 	mk_jid_unref(&o->to);
 	mk_stanza_unref(&o->s);
 	mk_free(o);
@@ -211,12 +210,11 @@ void line_add_motd(struct mk_inst *i, const struct mk_jid *to, int64_t id)
 
 /* ---- to the next process --------------------------------------------------------------------- */
 
-static int lines_pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_session *s,
+static int lines_pack(struct mk_inst *, const struct mk_entity *, const struct mk_session *,
 	const void *data, struct mk_pack *p)
 {
 	const struct mk_stanza *last = NULL;
 
-	(void)i, (void)e, (void)s;
 	mk_pack_int(p, mk_worker_here());
 	for (const struct line *l = *(struct line *const *)data; l != NULL; l = l->next)
 		for (const struct item *one = l->first; one != NULL; one = one->next) {
@@ -231,13 +229,12 @@ static int lines_pack(struct mk_inst *i, const struct mk_entity *e, const struct
 	return 0;
 }
 
-static int lines_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *s, void *data,
-	struct mk_unpack *u, uint32_t version)
+static int lines_unpack(struct mk_inst *, struct mk_entity *, struct mk_session *, void *data,
+	struct mk_unpack *u, uint32_t)
 {
 	struct mk_stanza *last = NULL;
 	struct mk_jid *to;
 
-	(void)i, (void)e, (void)s, (void)version;
 	/* All workers see it if their number has changed, and only one may send. */
 	if (mk_unpack_int(u, 0, UINT32_MAX) % atomic_load(&workers) != mk_worker_here())
 		return 0;

@@ -427,15 +427,13 @@ static void meet_done(struct mk_inst *i, void *data)
 	mk_free(m);
 }
 
-static void meet_first(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_store *st, void *meeting)
+static void meet_first(struct mk_inst *i, struct mk_ev_stanza *, struct mk_store *st, void *meeting)
 {
-	(void)ev;
 	meet_work(i, st, meeting);
 }
 
-static enum mk_verdict meet_first_done(struct mk_inst *i, struct mk_ev_stanza *ev, void *meeting)
+static enum mk_verdict meet_first_done(struct mk_inst *i, struct mk_ev_stanza *, void *meeting)
 {
-	(void)ev;
 	meet_done(i, meeting);
 	return MK_NEXT;
 }
@@ -515,10 +513,8 @@ static int check(const struct mk_conf_view *v, struct mk_diag *d)
 }
 
 /* The threshold or the lists may have changed, so empty the cache. */
-static int reload(struct mk_inst *i, const void *conf, struct mk_diag *d)
+static int reload(struct mk_inst *i, const void *, struct mk_diag *)
 {
-	(void)conf;
-	(void)d;
 	rooms_forget(i);
 	return 0;
 }

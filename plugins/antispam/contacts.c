@@ -48,18 +48,16 @@ static void review_start(struct mk_inst *i, const struct mk_jid *user)
 	mk_job_retried(i, review_work, review_done, r);
 }
 
-static bool may_hold(struct mk_inst *i, const struct mk_jid *user)
+static bool may_hold(struct mk_inst *i, const struct mk_jid *)
 {
 	const struct antispam_conf *c = mk_inst_conf(i);
 
-	(void)user;
 	return c->messages == HOLD || c->messages == CHALLENGE ||
 	       c->requests == HOLD || c->requests == CHALLENGE;
 }
 
-static void on_roster_changed(struct mk_inst *i, const struct mk_jid *user, const struct mk_elem *query)
+static void on_roster_changed(struct mk_inst *i, const struct mk_jid *user, const struct mk_elem *)
 {
-	(void)query;
 	review_start(i, user);
 }
 

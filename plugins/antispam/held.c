@@ -196,21 +196,19 @@ static void envelopes_free(void *data)
 	mk_free(l);
 }
 
-static void envelopes_send(struct mk_inst *i, bool is_kept, void *data)
+static void envelopes_send(struct mk_inst *, bool is_kept, void *data)
 {
 	struct envelopes *l = data;
 
-	(void)i;
 	for (uint32_t k = 0; is_kept && k < l->n; k++)
 		mk_send(&l->v[k]);
 	envelopes_free(l);
 }
 
-static void envelopes_keep(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *user, void *data)
+static void envelopes_keep(struct mk_inst *i, struct mk_entity *, const struct mk_jid *user, void *data)
 {
 	struct envelopes *l = data;
 
-	(void)e;
 	for (uint32_t k = 0; k < l->n; k++)
 		if (mk_stanza_try_keep(l->v[k]) == -MK_EAGAIN) {
 			held_release_failed(i, user);
@@ -302,12 +300,11 @@ static void send_on(struct mk_inst *i, const struct mk_ev_stanza *ev)
 	mk_metric_add(i, RELEASED, 1);
 }
 
-static void row_delete(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_store *st, void *data)
+static void row_delete(struct mk_inst *, struct mk_ev_stanza *ev, struct mk_store *st, void *data)
 {
 	struct mk_value key[] = { mk_text(mk_jid_domain(ev->to)), mk_text(mk_jid_local(ev->to)),
 		mk_int(mk_stanza_uid(ev->stanza)) };
 
-	(void)i;
 	*(enum mk_store_status *)data = mk_delete(st, &held_table, key);
 }
 
@@ -324,11 +321,10 @@ static enum mk_verdict row_deleted(struct mk_inst *i, struct mk_ev_stanza *ev, v
 	return MK_DROP;
 }
 
-static enum mk_verdict on_envelope(struct mk_inst *i, struct mk_ev_stanza *ev)
+static enum mk_verdict on_envelope(struct mk_inst *, struct mk_ev_stanza *ev)
 {
 	enum mk_store_status *s;
 
-	(void)i;
 	/* What clients send has a full 'from'. */
 	if (ev->from == NULL || !mk_jid_is_bare(ev->from) || !mk_jid_eq(ev->from, ev->to) ||
 	    mk_elem_child(mk_stanza_elem(ev->stanza), "released", NS_RELEASED) == NULL)
@@ -381,9 +377,8 @@ static int remove_page(struct mk_store *st, const struct mk_deletion *d, const s
 	return 0;
 }
 
-static int remove_copies(struct mk_inst *i, struct mk_store *st, const struct mk_deletion *d, uint64_t *n)
+static int remove_copies(struct mk_inst *, struct mk_store *st, const struct mk_deletion *d, uint64_t *n)
 {
-	(void)i;
 	return mk_deletion_is_of_room(d) ? 0 : mk_deletion_each_page(st, d, &held_table, remove_page, n);
 }
 

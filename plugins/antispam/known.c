@@ -100,9 +100,8 @@ int known_write(struct mk_store *st, const struct mk_jid *user, const struct mk_
 	return mk_store_code(s);
 }
 
-static void forget_slot(struct mk_inst *i, struct mk_entity *e, bool is_named)
+static void forget_slot(struct mk_inst *, struct mk_entity *e, bool)
 {
-	(void)i, (void)is_named;
 	known_forget(e);
 }
 

@@ -9,11 +9,10 @@
 
 #include "question.h"
 
-static void test_the_answer_is_the_sum(void **state)
+static void test_the_answer_is_the_sum(void **)
 {
 	static const uint32_t random[] = { 0, 1, 39, 40, 1599, 1600, UINT32_MAX };
 
-	(void)state;
 	for (size_t k = 0; k < sizeof random / sizeof random[0]; k++) {
 		char text[32];
 		int a, b;
@@ -24,14 +23,13 @@ static void test_the_answer_is_the_sum(void **state)
 	}
 }
 
-static void test_people_answer_in_many_ways(void **state)
+static void test_people_answer_in_many_ways(void **)
 {
 	static const char *const right[] = { "42", " 42\n", "42!", "It is 42, I think", "=42",
 		"17 + 25 = 42", "> 17 + 25 = ?\n42" };
 	static const char *const wrong[] = { "", "forty-two", "17 + 25 = 43", "421", "4 2", "-",
 		"99999999999999999999" };
 
-	(void)state;
 	for (size_t k = 0; k < sizeof right / sizeof right[0]; k++)
 		assert_true(question_is_answered(mk_strz(right[k]), 42));
 	for (size_t k = 0; k < sizeof wrong / sizeof wrong[0]; k++)

@@ -39,13 +39,12 @@ static int knows(struct mk_inst *i, const struct mk_jid *room, const struct mk_j
 	return mk_cache_get(i, CACHE, mk_jid_bare(who), &known) ? known != &listed : -MK_EAGAIN;
 }
 
-static int look(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room, const struct mk_jid *who)
+static int look(struct mk_inst *i, struct mk_store *st, const struct mk_jid *, const struct mk_jid *who)
 {
 	const struct antispam_conf *c = mk_inst_conf(i);
 	uint64_t ticket = mk_cache_ticket(i, CACHE, mk_jid_bare(who));
 	int lists = rtbl_count(i, st, who), may = lists < c->rtbl_threshold;
 
-	(void)room;
 	if (lists < 0)
 		return lists;
 	mk_cache_put(i, CACHE, mk_jid_bare(who), may ? NULL : &listed, 0, ticket);

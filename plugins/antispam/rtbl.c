@@ -245,11 +245,10 @@ static void ask_page(struct mk_inst *i, struct reading *r)
 	mk_iq_ask(i, &s, ANSWER_MS, on_page, r);
 }
 
-static void page_work(struct mk_inst *i, struct mk_store *st, void *data)
+static void page_work(struct mk_inst *, struct mk_store *st, void *data)
 {
 	struct reading *r = data;
 
-	(void)i;
 	r->status = write_items(st, r->list, &r->ids, MK_WRITE_PUT);
 	if (r->status == MK_STORE_OK && r->last == NULL)
 		r->status = drop_old(st, r->list, r->since);
@@ -328,16 +327,14 @@ static void on_subscribed(struct mk_inst *i, const struct mk_stanza *answer, voi
 	ask_page(i, r);
 }
 
-static void on_read(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
-	struct mk_cluster_question *q)
+static void on_read(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *,
+	struct mk_cluster_question *)
 {
 	struct mk_arena *a = mk_arena_new();
 	struct reading *r = mk_arena_alloc(a, sizeof *r);
 	struct mk_elem *pubsub, *subscribe;
 	struct mk_stanza *s;
 
-	(void)e;
-	(void)q;
 	r->arena = a;
 	r->list = mk_arena_strndup(a, m->bytes.p, m->bytes.n);
 	r->since = mk_wall_ms();
@@ -450,12 +447,10 @@ static int run_lists(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	return 0;
 }
 
-static int run_read(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+static int run_read(struct mk_inst *i, struct mk_cmd *, struct mk_store *)
 {
 	const struct antispam_conf *conf = mk_inst_conf(i);
 
-	(void)c;
-	(void)st;
 	for (uint32_t k = 0; k < conf->rtbl.n; k++)
 		read_list(i, conf->rtbl.v[k]);
 	return 0;

@@ -291,7 +291,7 @@ static enum mk_auth_answer on_check(struct mk_inst *i, struct mk_store *st, stru
 	return answer;
 }
 
-static enum mk_auth_answer on_check_name(struct mk_inst *i, struct mk_store *st, struct mk_str domain,
+static enum mk_auth_answer on_check_name(struct mk_inst *, struct mk_store *st, struct mk_str domain,
 	const char *name)
 {
 	enum mk_auth_answer answer;
@@ -299,7 +299,6 @@ static enum mk_auth_answer on_check_name(struct mk_inst *i, struct mk_store *st,
 	struct known *k;
 	struct mk_row row;
 
-	(void)i;
 	if (strncmp(name, PREFIX, strlen(PREFIX)) != 0 || strlen(name) < strlen(PREFIX) + ID)
 		return MK_AUTH_UNKNOWN;
 	struct mk_value key[] = { mk_text(domain), mk_text((struct mk_str){ name + strlen(PREFIX), ID }) };
@@ -318,9 +317,8 @@ static enum mk_auth_answer on_check_name(struct mk_inst *i, struct mk_store *st,
 /* ---- the plugin ------------------------------------------------------------------------------- */
 
 /* An entry also depends on the records of its user and its maker. */
-static void on_changed(struct mk_inst *i, const struct mk_rights_change *c)
+static void on_changed(struct mk_inst *i, const struct mk_rights_change *)
 {
-	(void)c;
 	mk_cache_remove(i, CACHE, MK_STR_NONE);
 }
 

@@ -68,11 +68,10 @@ bool token_is_over(struct mk_store *st, const struct mk_value *token)
 	return true;
 }
 
-void tokens_expire(struct mk_inst *i, struct mk_store *st)
+void tokens_expire(struct mk_inst *, struct mk_store *st)
 {
 	struct mk_cursor all = { .table = &tokens };
 
-	(void)i;
 	MK_EACH_ROW(row, st, &all)
 		if (row->v[EXPIRES].as.i != 0 && row->v[EXPIRES].as.i <= mk_retention_ms())
 			token_delete(st, row->v);

@@ -67,9 +67,8 @@ static int each(struct mk_cmd *c, struct mk_store *st, const struct whose *w,
 
 /* ---- create ----------------------------------------------------------------------------------- */
 
-static bool count_one(void *arg, const struct mk_value *v)
+static bool count_one(void *arg, const struct mk_value *)
 {
-	(void)v;
 	return ++*(unsigned *)arg < MOST;
 }
 
@@ -125,7 +124,7 @@ static int store_token(struct mk_cmd *c, struct mk_store *st, struct mk_value *v
 	return r == 0 && mk_put(st, &tokens, v, MK_NEW) == MK_STORE_OK ? 0 : cmd_no_storage(c);
 }
 
-static int run_create(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+static int run_create(struct mk_inst *, struct mk_cmd *c, struct mk_store *st)
 {
 	const char *commands = mk_cmd_arg(c, "commands");
 	int64_t days = mk_cmd_arg_int(c, "days", 0), now = mk_wall_ms();
@@ -134,7 +133,6 @@ static int run_create(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	char *text;
 	int r = whose_arg(c, &w);
 
-	(void)i;
 	if (r < 0 || (r = check_args(c, st, &w)) < 0)
 		return r;
 	text = token_make(mk_store_arena(st), w.domain, &t);
@@ -189,13 +187,12 @@ static bool list_one(void *arg, const struct mk_value *v)
 	return true;
 }
 
-static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+static int run_list(struct mk_inst *, struct mk_cmd *c, struct mk_store *st)
 {
 	struct listing l = { c, st, 0 };
 	struct whose w;
 	int r = whose_arg(c, &w);
 
-	(void)i;
 	if (r == 0)
 		r = each(c, st, &w, list_one, &l);
 	return r < 0 ? r : l.err;
@@ -215,14 +212,13 @@ static bool find_one(void *arg, const struct mk_value *v)
 	return false;
 }
 
-static int run_revoke(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+static int run_revoke(struct mk_inst *, struct mk_cmd *c, struct mk_store *st)
 {
 	struct found f = { .id = mk_strz(mk_cmd_arg(c, "id")), .arena = mk_store_arena(st) };
 	struct mk_jid *owner = NULL;
 	struct whose w;
 	int r = whose_arg(c, &w);
 
-	(void)i;
 	if (r < 0 || (r = each(c, st, &w, find_one, &f)) < 0)
 		return r;
 	if (!f.is_found)

@@ -91,7 +91,7 @@ static int delete_matching(struct mk_store *st, const struct mk_table *t, struct
 	return mk_store_code(c.status);
 }
 
-int tokens_revoke(struct mk_inst *i, struct mk_store *st, const struct mk_rights_change *c)
+int tokens_revoke(struct mk_inst *, struct mk_store *st, const struct mk_rights_change *c)
 {
 	struct mk_str domain = mk_jid_domain(c->who), who = mk_jid_bare(c->who);
 	bool is_account = mk_jid_local(c->who).n != 0;
@@ -99,7 +99,6 @@ int tokens_revoke(struct mk_inst *i, struct mk_store *st, const struct mk_rights
 	int r = delete_matching(st, &makers, MK_STR("*"), is_whole_domain ? M_MAKER_DOMAIN : M_MAKER, who,
 		M_DOMAIN);
 
-	(void)i;
 	if (r == 0 && (is_account || is_whole_domain))
 		r = delete_matching(st, &tokens, domain, is_account ? USER : 0, who, DOMAIN);
 	return r;

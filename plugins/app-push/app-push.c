@@ -140,11 +140,10 @@ static void post(struct mk_inst *i, struct delivery *x)
 	mk_http_client_send(i, &q, on_response, x);
 }
 
-static void log_in(struct mk_inst *i, struct mk_store *st, void *data)
+static void log_in(struct mk_inst *i, struct mk_store *, void *data)
 {
 	struct delivery *x = data;
 
-	(void)st;
 	x->token = login_renew(i, x->login, &x->request, x->notice.arena, &x->failure);
 }
 
@@ -351,9 +350,8 @@ static const struct mk_metric *const metrics[] = { [M_SENT] = &sent, [M_GONE] = 
 static const char *const needs[] = { "push", MK_HTTP_CLIENT, NULL };
 static const char *const gives[] = { "svc:push-sender/1", NULL };
 
-static void health(struct mk_inst *i, struct mk_check *c, struct mk_store *st)
+static void health(struct mk_inst *i, struct mk_check *c, struct mk_store *)
 {
-	(void)st;
 	faults_report(&((struct state *)mk_inst_data(i))->faults, c);
 }
 

@@ -39,7 +39,7 @@ static void write_post(const struct notice *n, struct post *out)
 }
 
 /* v3 has words of its own. v2 has status 500 for nearly everything, with the word of Apple or Google. */
-static struct verdict judge(int status, const struct mk_json *json)
+static struct verdict judge(int, const struct mk_json *json)
 {
 	static const struct { const char *reason; enum mk_push_outcome outcome; } known[] = {
 		{ "unregistered", MK_PUSH_GONE }, { "invalid_request", MK_PUSH_REJECTED },
@@ -53,7 +53,6 @@ static struct verdict judge(int status, const struct mk_json *json)
 	struct verdict v = { .outcome = MK_PUSH_RETRY, .reason = mk_json_text(mk_json_get(json, "reason"),
 		mk_json_text(mk_json_get(json, "details"), "")) };
 
-	(void)status;
 	for (size_t k = 0; k < sizeof known / sizeof *known; k++)
 		if (strcmp(v.reason, known[k].reason) == 0)
 			v.outcome = known[k].outcome;

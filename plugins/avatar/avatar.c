@@ -275,9 +275,8 @@ static void delete_data(struct mk_inst *i, struct mk_store *st, const struct mk_
 		note(i, r, TO_PEP, user);
 }
 
-static bool wants(struct mk_inst *i, const struct mk_jid *service, const char *node)
+static bool wants(struct mk_inst *, const struct mk_jid *service, const char *node)
 {
-	(void)i;
 	return mk_jid_local(service).n != 0 && (mk_streq(node, NS_METADATA) || mk_streq(node, NS_DATA));
 }
 

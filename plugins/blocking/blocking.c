@@ -75,9 +75,8 @@ static void get_done(struct mk_inst *i, struct mk_iq_req *r, int err)
 	mk_iq_result(r, g->answer);
 }
 
-static enum mk_verdict on_get(struct mk_inst *i, struct mk_iq_req *r)
+static enum mk_verdict on_get(struct mk_inst *, struct mk_iq_req *r)
 {
-	(void)i;
 	*mk_iq_data(r) = mk_arena_alloc(mk_iq_arena(r), sizeof(struct get));
 	return mk_iq_job_then(r, get_work, get_done);
 }
@@ -162,13 +161,12 @@ static int load(struct mk_module *m)
 	return r < 0 ? r : guard_load(m);
 }
 
-static int count_items(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
+static int count_items(struct mk_inst *, struct mk_store *st, const struct mk_jid *account,
 	struct mk_quota_amount *out)
 {
 	struct mk_elem *lists;
 	uint64_t version;
 
-	(void)i;
 	if (document_read(st, account, &lists, &version) != MK_STORE_OK)
 		return -MK_EIO;
 	out->count = document_count(lists);

@@ -23,25 +23,18 @@ static uint32_t active_slot;
 
 static void active_fini(void *data) { mk_free(((struct active *)data)->name); }
 
-static int active_pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_session *s,
+static int active_pack(struct mk_inst *, const struct mk_entity *, const struct mk_session *,
 	const void *data, struct mk_pack *p)
 {
-	(void)i;
-	(void)e;
-	(void)s;
 	mk_pack_str(p, mk_strz(((const struct active *)data)->name));
 	return 0;
 }
 
-static int active_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *s, void *data,
-	struct mk_unpack *u, uint32_t version)
+static int active_unpack(struct mk_inst *, struct mk_entity *, struct mk_session *, void *data,
+	struct mk_unpack *u, uint32_t)
 {
 	struct mk_str name = mk_unpack_str(u);
 
-	(void)i;
-	(void)e;
-	(void)s;
-	(void)version;
 	if (name.p != NULL)
 		((struct active *)data)->name = mk_strndup(name.p, name.n);
 	return 0;
@@ -117,11 +110,10 @@ struct load {
 	enum mk_verdict (*then)(struct mk_inst *i, struct mk_ev_stanza *ev, const struct lists *l);
 };
 
-static void load_work(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_store *st, void *data)
+static void load_work(struct mk_inst *i, struct mk_ev_stanza *, struct mk_store *st, void *data)
 {
 	struct load *l = data;
 
-	(void)ev;
 	l->mark = memory_mark(i, l->account);
 	l->err = lists_read(i, st, l->account, &l->lists);
 }
@@ -323,11 +315,10 @@ static enum mk_verdict on_deliver(struct mk_inst *i, struct mk_ev_stanza *ev)
 }
 
 /* Clients trust a push from any sender, so only the server may send one (S-07). */
-static enum mk_verdict on_request(struct mk_inst *i, struct mk_ev_stanza *ev)
+static enum mk_verdict on_request(struct mk_inst *, struct mk_ev_stanza *ev)
 {
 	const struct mk_elem *payload = mk_elem_first(mk_stanza_elem(ev->stanza));
 
-	(void)i;
 	if (mk_stanza_type(ev->stanza) != MK_TYPE_SET || payload == NULL || ev->from == NULL ||
 	    !(mk_elem_is(payload, NULL, NS_BLOCKING) || mk_elem_is(payload, NULL, NS_PRIVACY)) ||
 	    (mk_jid_is_bare(ev->from) && mk_jid_bare_eq(ev->from, ev->to)))
@@ -419,12 +410,11 @@ static enum mk_verdict on_sent(struct mk_inst *i, struct mk_ev_stanza *ev)
 
 /* ---- for other plugins ----------------------------------------------------------------------------- */
 
-static bool allows(struct mk_inst *i, const struct mk_entity *e, const struct mk_session *s,
+static bool allows(struct mk_inst *, const struct mk_entity *e, const struct mk_session *s,
 	const struct mk_jid *other, enum mk_blocking_what what)
 {
 	const struct lists *l = memory_last(e);
 
-	(void)i;
 	return l == NULL || is_own(mk_entity_jid(e), other) || session_allows(l, s, other, what);
 }
 
@@ -466,9 +456,8 @@ static int knows(struct mk_inst *i, const struct mk_jid *account, const struct m
 	return owners_exclude(account) ? 1 : -MK_EAGAIN;
 }
 
-static bool has_lists(struct mk_inst *i, const struct mk_jid *account)
+static bool has_lists(struct mk_inst *, const struct mk_jid *account)
 {
-	(void)i;
 	return !owners_exclude(account) || mk_region_of(account) != 0;
 }
 

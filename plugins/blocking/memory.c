@@ -212,11 +212,10 @@ void memory_put(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *acc
 	*l = NULL;
 }
 
-static void make_stale(struct mk_inst *i, struct mk_entity *e, bool is_named)
+static void make_stale(struct mk_inst *i, struct mk_entity *e, bool)
 {
 	struct known *k = mk_entity_slot_peek(e, entity_slot);
 
-	(void)is_named;
 	mk_entity_heed(i, e);
 	if (k != NULL)
 		k->is_current = false;
@@ -247,9 +246,8 @@ static bool wants(struct mk_inst *i, const struct mk_jid *user)
 }
 
 /* XEP-0016 2.2, rule 9. Invalidate at once, so that the next stanza is judged by the new roster. */
-static void changed(struct mk_inst *i, const struct mk_jid *user, const struct mk_elem *query)
+static void changed(struct mk_inst *i, const struct mk_jid *user, const struct mk_elem *)
 {
-	(void)query;
 	mk_cache_remove(i, CACHE, mk_jid_bare(user));
 	if (mk_entity_find(user) != NULL)
 		make_stale(i, mk_entity_find(user), true);

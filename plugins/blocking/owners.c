@@ -52,11 +52,10 @@ bool owners_may_have(const struct mk_jid *account)
 /* It names no table: memory.c hears of writes, without a message to every node. */
 static struct mk_table_cache *cache;
 
-static int scan(struct mk_inst *i, struct mk_store *st, const char *key)
+static int scan(struct mk_inst *i, struct mk_store *st, const char *)
 {
 	struct mk_cursor rows = { .table = &blocking_table };
 
-	(void)key;
 	MK_EACH_ROW(row, st, &rows)
 		set(bit_of(mk_value_str(&row->v[0]), mk_value_str(&row->v[1])));
 	if (rows.status == MK_STORE_OK) {
@@ -88,11 +87,10 @@ bool owners_exclude(const struct mk_jid *account)
 
 struct owners { pthread_mutex_t lock; struct mk_buf batch; mk_usec batch_due; };
 
-static void send_if_due(struct mk_inst *i, struct mk_store *st)
+static void send_if_due(struct mk_inst *i, struct mk_store *)
 {
 	struct owners *o = mk_inst_data(i);
 
-	(void)st;
 	pthread_mutex_lock(&o->lock);
 	if (o->batch.n >= BATCH_BYTES || (o->batch.n != 0 && mk_now_usec() >= o->batch_due)) {
 		mk_cluster_tell(i, &(struct mk_cluster_msg){ .size = sizeof(struct mk_cluster_msg),
@@ -119,12 +117,11 @@ void owners_announce(struct mk_inst *i, const struct mk_jid *account)
 	send_if_due(i, NULL);
 }
 
-static void on_batch(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void on_batch(struct mk_inst *, const struct mk_cluster_msg *m, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
 	const char *line = m->bytes.p, *end = line + m->bytes.n, *next;
 
-	(void)i, (void)e;
 	for (; line < end && (next = memchr(line, '\n', (size_t)(end - line))) != NULL; line = next + 1) {
 		struct mk_jid *account = NULL;
 
@@ -137,9 +134,8 @@ static void on_batch(struct mk_inst *i, const struct mk_cluster_msg *m, struct m
 }
 
 /* This node may be the default owner of other accounts now, and a lost node may not have sent its batch. */
-static void on_node(struct mk_inst *i, enum mk_cluster_event what, int node)
+static void on_node(struct mk_inst *, enum mk_cluster_event what, int)
 {
-	(void)i, (void)node;
 	if (what == MK_CLUSTER_MOVED && mk_worker_here() == 0)
 		owners_rescan();
 }

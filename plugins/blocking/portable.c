@@ -18,13 +18,12 @@ static void add_item(const char *jid, void *list)
 	mk_elem_set(mk_elem_add(list, "item", NULL), "jid", jid);
 }
 
-static int write(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, struct mk_portable *p)
+static int write(struct mk_inst *, struct mk_store *st, const struct mk_jid *user, struct mk_portable *p)
 {
 	struct mk_elem *d;
 	uint64_t version;
 	enum mk_store_status s = document_read(st, user, &d, &version);
 
-	(void)i;
 	if (s != MK_STORE_OK)
 		return mk_store_code(s);
 	if (mk_elem_first(d) != NULL)
@@ -152,7 +151,7 @@ static int read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *use
 	return 0;
 }
 
-static int remove_items(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+static int remove_items(struct mk_inst *, struct mk_store *st, const struct mk_jid *user,
 	const struct mk_elem *e, struct mk_portable *p)
 {
 	struct mk_arena *a = mk_store_arena(st);
@@ -160,7 +159,6 @@ static int remove_items(struct mk_inst *i, struct mk_store *st, const struct mk_
 	uint64_t version;
 	uint32_t n = 0;
 
-	(void)i;
 	if (document_read(st, user, &d, &version) != MK_STORE_OK)
 		return -MK_EAGAIN;
 	d = mk_elem_copy(a, d);

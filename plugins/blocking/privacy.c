@@ -21,13 +21,12 @@ static void names_add(struct mk_elem *answer, const struct mk_elem *d, const cha
 			mk_elem_set(mk_elem_add(answer, "list", NULL), "name", mk_elem_attr(c, "name"));
 }
 
-static int get_work(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
+static int get_work(struct mk_inst *, struct mk_iq_req *r, struct mk_store *st)
 {
 	const struct get *g = *mk_iq_data(r);
 	struct mk_elem *d, *answer = document_new(mk_iq_arena(r)), *list;
 	uint64_t version;
 
-	(void)i;
 	if (document_read(st, mk_iq_to(r), &d, &version) != MK_STORE_OK)
 		return -MK_EIO;
 	if (g->name == NULL) {

@@ -100,11 +100,10 @@ static int have_lists(struct mk_inst *i, struct mk_reconcile *r, void *data)
 	return err;
 }
 
-static int run(struct mk_inst *i, struct mk_reconcile *r)
+static int run(struct mk_inst *, struct mk_reconcile *r)
 {
 	struct reading *x;
 
-	(void)i;
 	if (mk_entity_sessions(r->entity) == NULL)
 		return 0;
 	x = mk_alloc(sizeof *x);

@@ -30,14 +30,13 @@ static struct mk_str take_line(struct mk_str *text)
 	return line;
 }
 
-static int answer(struct mk_inst *i, struct mk_store *st, struct mk_str domain, struct mk_str question,
+static int answer(struct mk_inst *i, struct mk_store *st, struct mk_str, struct mk_str question,
 	struct mk_str *answer_out)
 {
 	struct mk_jid *account = NULL, *other = NULL;
 	int64_t what;
 	int r = -MK_EINVAL;
 
-	(void)domain;
 	if (mk_parse_int(take_line(&question), 1, MK_BLOCKING_OTHER, &what) == 0 &&
 	    mk_jid_parse(take_line(&question), &account) == 0 && mk_jid_parse(question, &other) == 0)
 		r = mk_region_of(account) != 0 ? -MK_EAGAIN

@@ -62,13 +62,12 @@ static enum mk_store_status rewrite(struct mk_store *st, const struct mk_jid *ac
 	return has_changed ? document_write(st, account, mk_elem_write(mk_store_arena(st), d), version) : s;
 }
 
-static int on_row(struct mk_inst *i, struct mk_store *st, const struct mk_rights_change *c,
+static int on_row(struct mk_inst *, struct mk_store *st, const struct mk_rights_change *c,
 	const struct mk_row *row)
 {
 	enum mk_store_status s = MK_STORE_CONFLICT;
 	struct mk_jid *account = NULL;
 
-	(void)i;
 	if (mk_jid_make(mk_value_str(&row->v[1]), mk_value_str(&row->v[0]), MK_STR_NONE, &account) < 0)
 		return 0;
 	MK_UPDATE(&blocking_table, mk_jid_domain(account), mk_jid_local(account), s == MK_STORE_CONFLICT)

@@ -95,7 +95,7 @@ static int keep(struct mk_inst *i, struct mk_store *st, const struct mk_jid *rep
 	return tell_events(st, reporter, row);
 }
 
-static int measure(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
+static int measure(struct mk_inst *, struct mk_store *st, const struct mk_jid *account,
 	struct mk_quota_amount *out)
 {
 	const struct mk_value partition = mk_text(mk_jid_domain(account));
@@ -104,7 +104,6 @@ static int measure(struct mk_inst *i, struct mk_store *st, const struct mk_jid *
 	uint64_t n = 0;
 	enum mk_store_status s = mk_count_rows(st, &report_table, &partition, &all, &n);
 
-	(void)i;
 	out->count = (int64_t)n;
 	return mk_store_failure(s);
 }
@@ -184,7 +183,7 @@ static void show(struct mk_cmd *c, struct mk_store *st, const struct mk_value *v
 	}
 }
 
-static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+static int run_list(struct mk_inst *, struct mk_cmd *c, struct mk_store *st)
 {
 	const struct mk_jid *about = mk_cmd_arg_jid(c, "about");
 	struct mk_value partition = mk_textz(mk_cmd_arg(c, "domain")), equals[C_COUNT] = { { 0 } };
@@ -195,7 +194,6 @@ static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	struct mk_rows rows = { NULL, 0, false };
 	enum mk_store_status s;
 
-	(void)i;
 	if (limit < 1 || limit > SHOWN_MAX)
 		return mk_cmd_fail(c, -MK_EINVAL, "the limit must be from 1 to %d", SHOWN_MAX);
 	if (after != NULL && mk_parse_int(mk_strz(after), 0, INT64_MAX, &cursor.as.i) < 0)

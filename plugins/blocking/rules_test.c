@@ -14,16 +14,14 @@
 
 static struct mk_arena *a;
 
-static int setup(void **state)
+static int setup(void **)
 {
-	(void)state;
 	a = mk_arena_new();
 	return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-	(void)state;
 	mk_arena_free(&a);
 	return 0;
 }
@@ -57,7 +55,7 @@ static bool allows(const struct lists *l, const char *jid, uint32_t what)
 	return ok;
 }
 
-static void test_an_address_fits_by_the_parts_that_it_has(void **state)
+static void test_an_address_fits_by_the_parts_that_it_has(void **)
 {
 	static const struct { const char *rule, *jid; bool fits; } t[] = {
 		{ "a@x.lit/r", "a@x.lit/r", true }, { "a@x.lit/r", "a@x.lit/s", false },
@@ -69,7 +67,6 @@ static void test_an_address_fits_by_the_parts_that_it_has(void **state)
 		{ "x.lit", "a@x.lit/r", true }, { "x.lit", "sub.x.lit", false },
 	};
 
-	(void)state;
 	for (size_t k = 0; k < sizeof t / sizeof t[0]; k++) {
 		struct mk_elem *d = document_new(a);
 		struct lists *l;
@@ -82,12 +79,11 @@ static void test_an_address_fits_by_the_parts_that_it_has(void **state)
 	}
 }
 
-static void test_the_first_rule_that_fits_decides(void **state)
+static void test_the_first_rule_that_fits_decides(void **)
 {
 	struct mk_elem *d = document_new(a);
 	struct lists *l;
 
-	(void)state;
 	assert_int_equal(put(d, "<item action='deny' order='9'/>"
 		"<item type='jid' value='a@x.lit' action='allow' order='2'><message/><iq/></item>"
 		"<item type='jid' value='x.lit' action='deny' order='1'><iq/></item>"), 0);
@@ -100,13 +96,12 @@ static void test_the_first_rule_that_fits_decides(void **state)
 	lists_free(&l);
 }
 
-static void test_groups_and_subscriptions(void **state)
+static void test_groups_and_subscriptions(void **)
 {
 	static const char *const groups[] = { "Friends", "Enemies" };
 	struct mk_elem *d = document_new(a);
 	struct lists *l;
 
-	(void)state;
 	assert_int_equal(put(d, "<item type='group' value='Enemies' action='deny' order='1'/>"
 		"<item type='subscription' value='none' action='deny' order='2'/>"
 		"<item type='subscription' value='both' action='allow' order='3'/>"
@@ -126,7 +121,7 @@ static void test_groups_and_subscriptions(void **state)
 	lists_free(&l);
 }
 
-static void test_lists_that_make_no_sense_are_refused(void **state)
+static void test_lists_that_make_no_sense_are_refused(void **)
 {
 	static const struct { const char *items; uint16_t error; } t[] = {
 		{ "<item action='deny'/>", MK_ERR_BAD_REQUEST },
@@ -144,7 +139,6 @@ static void test_lists_that_make_no_sense_are_refused(void **state)
 		{ "", MK_ERR_ITEM_NOT_FOUND },
 	};
 
-	(void)state;
 	for (size_t k = 0; k < sizeof t / sizeof t[0]; k++) {
 		struct mk_elem *d = document_new(a);
 		if (put(d, t[k].items) != t[k].error)
@@ -153,31 +147,28 @@ static void test_lists_that_make_no_sense_are_refused(void **state)
 	}
 }
 
-static void test_a_list_needs_a_name(void **state)
+static void test_a_list_needs_a_name(void **)
 {
 	struct mk_elem *d = document_new(a);
 	struct mk_elem *list = read_xml("<list xmlns='jabber:iq:privacy'><item action='deny' order='1'/></list>");
 
-	(void)state;
 	assert_int_equal(document_put(a, d, list), MK_ERR_BAD_REQUEST);
 	mk_elem_set(list, "name", "");
 	assert_int_equal(document_put(a, d, list), MK_ERR_BAD_REQUEST);
 	assert_null(mk_elem_first(d));
 }
 
-static void count(const char *jid, void *arg)
+static void count(const char *, void *arg)
 {
-	(void)jid;
 	++*(int *)arg;
 }
 
-static void test_a_stored_rule_with_a_bad_address_is_left_out(void **state)
+static void test_a_stored_rule_with_a_bad_address_is_left_out(void **)
 {
 	struct mk_elem *d = document_new(a);
 	struct lists *l;
 	int n = 0;
 
-	(void)state;
 	assert_int_equal(put(d, "<item type='jid' value='a@x.lit' action='deny' order='1'/>"
 		"<item action='deny' order='2'/>"), 0);
 	mk_elem_set(mk_elem_first(document_list(d, "l")), "value", "@x");
@@ -196,13 +187,12 @@ static int blocked(const struct mk_elem *d)
 	return n;
 }
 
-static void test_the_block_list_is_a_part_of_the_default_list(void **state)
+static void test_the_block_list_is_a_part_of_the_default_list(void **)
 {
 	static const char *const two[] = { "a@x.lit", "b@x.lit" };
 	struct mk_elem *d = document_new(a);
 	struct addresses left = { .arena = a };
 
-	(void)state;
 	document_block(a, d, two, 2);
 	document_block(a, d, two, 1);
 	assert_string_equal(document_default(d), BLOCKING_LIST);
@@ -228,9 +218,8 @@ static void test_the_block_list_is_a_part_of_the_default_list(void **state)
 	assert_int_equal(document_count(d), 2);
 }
 
-static void test_without_lists_there_is_nothing(void **state)
+static void test_without_lists_there_is_nothing(void **)
 {
-	(void)state;
 	assert_null(lists_new(document_new(a)));
 	assert_null(lists_in_force(NULL, "any"));
 	assert_false(lists_need_contacts(NULL));

@@ -294,9 +294,8 @@ static void items_changed(struct work *w, enum mk_pubsub_event what, const struc
 	write_storage(w, &s);
 }
 
-static bool wants(struct mk_inst *i, const struct mk_jid *service, const char *node)
+static bool wants(struct mk_inst *, const struct mk_jid *service, const char *node)
 {
-	(void)i;
 	return mk_jid_local(service).n != 0 && (mk_streq(node, NS_NEW) || mk_streq(node, NS_OLD));
 }
 

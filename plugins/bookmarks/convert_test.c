@@ -10,16 +10,14 @@
 
 static struct mk_arena *arena;
 
-static int setup(void **state)
+static int setup(void **)
 {
-	(void)state;
 	arena = mk_arena_new();
 	return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-	(void)state;
 	mk_arena_free(&arena);
 	return 0;
 }
@@ -42,9 +40,8 @@ static void is(const struct mk_elem *e, const char *z)
 #define OLD "<conference xmlns='storage:bookmarks' name='The Play&apos;s the Thing' " \
 	"autojoin='1' jid='ThePlay@conference.shakespeare.lit'><nick>JC</nick></conference>"
 
-static void test_from_old_to_new(void **state)
+static void test_from_old_to_new(void **)
 {
-	(void)state;
 	is(convert_new(arena, xml(OLD), NULL), "<conference xmlns='urn:xmpp:bookmarks:1' "
 		"name='The Play&apos;s the Thing' autojoin='true'><nick>JC</nick></conference>");
 	assert_string_equal(convert_room(arena, xml(OLD)), "theplay@conference.shakespeare.lit");
@@ -53,9 +50,8 @@ static void test_from_old_to_new(void **state)
 }
 
 /* XEP-0402 3.4: clients preserve what they do not understand, and so do we. */
-static void test_extensions_stay(void **state)
+static void test_extensions_stay(void **)
 {
-	(void)state;
 	is(convert_new(arena, xml(OLD), xml("<conference xmlns='urn:xmpp:bookmarks:1' name='Before'>"
 			"<extensions><state xmlns='urn:example' minimized='true'/></extensions></conference>")),
 		"<conference xmlns='urn:xmpp:bookmarks:1' name='The Play&apos;s the Thing' autojoin='true'>"
@@ -63,11 +59,10 @@ static void test_extensions_stay(void **state)
 		"</conference>");
 }
 
-static void test_what_is_the_same(void **state)
+static void test_what_is_the_same(void **)
 {
 	struct mk_elem *a = convert_new(arena, xml(OLD), NULL);
 
-	(void)state;
 	assert_true(convert_same(a, xml("<conference xmlns='urn:xmpp:bookmarks:1' autojoin='1' "
 		"name='The Play&apos;s the Thing'><nick>JC</nick></conference>")));
 	assert_false(convert_same(a, xml("<conference xmlns='urn:xmpp:bookmarks:1' autojoin='0' "
@@ -76,13 +71,12 @@ static void test_what_is_the_same(void **state)
 		"name='The Play&apos;s the Thing'><nick>Puck</nick></conference>")));
 }
 
-static void test_edits_leave_the_rest_of_the_storage(void **state)
+static void test_edits_leave_the_rest_of_the_storage(void **)
 {
 	struct bookmark b = { .room = "theplay@conference.shakespeare.lit",
 		.conference = convert_new(arena, xml(OLD), NULL) };
 	struct storage s;
 
-	(void)state;
 	storage_init(&s, arena, xml("<storage xmlns='storage:bookmarks'>"
 		"<conference jid='Gone@conference.shakespeare.lit'/><conference jid='irc.shakespeare.lit'/>"
 		"<conference jid='ThePlay@conference.shakespeare.lit' minimize='1'><print>all</print>"

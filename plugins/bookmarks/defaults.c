@@ -89,11 +89,10 @@ static void work(struct mk_inst *i, struct mk_store *st, void *user)
 	}
 }
 
-static void done(struct mk_inst *i, void *data)
+static void done(struct mk_inst *, void *data)
 {
 	struct mk_jid *user = data;
 
-	(void)i;
 	mk_entity_release(mk_entity_find(user));
 	mk_jid_unref(&user);
 }

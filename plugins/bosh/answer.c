@@ -66,11 +66,10 @@ static void fill(const struct request *r, struct answer *a)
 	answer_unref(&a);
 }
 
-static void send(struct mk_inst *i, void *data)
+static void send(struct mk_inst *, void *data)
 {
 	struct request *r = data;
 
-	(void)i;
 	fill(r, r->answer);
 	r->http->answer(r->req);
 }

@@ -17,7 +17,7 @@ static int read_body(const char *text, struct body *out)
 	return body_read(arena, mk_strz(text), out);
 }
 
-static void test_the_payload_is_all_between_the_tags(void **state)
+static void test_the_payload_is_all_between_the_tags(void **)
 {
 	static const struct { const char *text, *payload; } good[] = {
 		{ "<body rid='1'" XMLNS "/>", "" },
@@ -31,7 +31,6 @@ static void test_the_payload_is_all_between_the_tags(void **state)
 	};
 	struct body b;
 
-	(void)state;
 	for (size_t k = 0; k < sizeof good / sizeof *good; k++) {
 		assert_int_equal(read_body(good[k].text, &b), 0);
 		assert_int_equal(b.rid, 1);
@@ -39,11 +38,10 @@ static void test_the_payload_is_all_between_the_tags(void **state)
 	}
 }
 
-static void test_attributes(void **state)
+static void test_attributes(void **)
 {
 	struct body b;
 
-	(void)state;
 	assert_int_equal(read_body("<body rid='9007199254740991' sid='s' to='a&amp;b' hold='x' pause='0' "
 		"type='terminate' xmpp:restart='true' xmlns:xmpp='urn:xmpp:xbosh' restart='false'"
 		XMLNS "/>", &b), 0);
@@ -59,7 +57,7 @@ static void test_attributes(void **state)
 	assert_false(b.restarts || b.terminates);
 }
 
-static void test_what_is_none(void **state)
+static void test_what_is_none(void **)
 {
 	static const char *const bad[] = { "", " ", "<", "<>", "</>", "<b>", "<?xml", "<?xml ?>", "text",
 		"<body rid='1'" XMLNS ">", "<body rid='1'" XMLNS "></>", "<body rid='1'" XMLNS ">></body",
@@ -69,7 +67,6 @@ static void test_what_is_none(void **state)
 		"<body rid='9007199254740992'" XMLNS "/>" };
 	struct body b;
 
-	(void)state;
 	for (size_t k = 0; k < sizeof bad / sizeof *bad; k++)
 		assert_int_equal(read_body(bad[k], &b), -MK_EXML);
 }

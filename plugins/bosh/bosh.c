@@ -58,11 +58,10 @@ static void on_request(struct mk_inst *i, const struct mk_http *h, struct mk_htt
 		session_continue(i, q);
 }
 
-static void on_lost(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r)
+static void on_lost(struct mk_inst *, const struct mk_http *h, struct mk_http_req *r)
 {
 	const struct request *q = *h->own(r);
 
-	(void)i;
 	if (q->body.sid != NULL)
 		session_hang_up(q->body.sid, q->body.rid);
 }
@@ -140,9 +139,8 @@ static void stop(struct mk_inst *i)
 	mk_free(o);
 }
 
-static int load(struct mk_module *m)
+static int load(struct mk_module *)
 {
-	(void)m;
 	sessions_init();
 	return 0;
 }
@@ -156,9 +154,8 @@ static const struct mk_metric *const metrics[] = { [M_OPEN] = &open_now,
 	[M_ACCEPTED] = &accepted, [M_FAILED] = &failed, NULL };
 static const char *const needs[] = { "http", NULL };
 
-static void requirements(struct mk_requirements *r, const void *conf)
+static void requirements(struct mk_requirements *r, const void *)
 {
-	(void)conf;
 	mk_require_route(r, "bosh", "no client can use BOSH");
 }
 

@@ -160,12 +160,11 @@ static void set_clock(struct session *s)
 	s->timer = mk_timer_start(s->inst, (due - now) / 1000 + 1, ring, s);
 }
 
-static void ring(struct mk_inst *i, void *data)
+static void ring(struct mk_inst *, void *data)
 {
 	struct session *s = data;
 	bool is_due = mk_now_usec() >= due_at(s);
 
-	(void)i;
 	s->timer = NULL;
 	s->busy++;
 	if (is_due && expects_request(s))

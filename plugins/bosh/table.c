@@ -62,9 +62,8 @@ void session_drop(struct session *s)
 		session_free(s);
 }
 
-void sessions_end_here(struct mk_inst *i)
+void sessions_end_here(struct mk_inst *)
 {
-	(void)i;
 	for (int k = 0; k < SHARDS; k++) {
 		struct session **own;
 		size_t count = 0;
@@ -131,12 +130,11 @@ static void serve(struct session *s)
 	session_leave(s);
 }
 
-static void wake(struct mk_inst *i, void *data)
+static void wake(struct mk_inst *, void *data)
 {
 	struct session *s = data;
 	bool is_here, is_last;
 
-	(void)i;
 	pthread_mutex_lock(lock_of(s));
 	s->errands--;
 	is_last = s->is_left && s->errands == 0;

@@ -168,11 +168,10 @@ static void requirements(struct mk_requirements *r, const void *conf)
 		mk_require_route(r, "branding", "the pages show no logo");
 }
 
-static void health(struct mk_inst *i, struct mk_check *run, struct mk_store *st)
+static void health(struct mk_inst *i, struct mk_check *run, struct mk_store *)
 {
 	const struct settings *all = mk_inst_conf(i);
 
-	(void)st;
 	for (uint32_t k = 0; k <= all->domains.n; k++) {
 		const char *logo = nth(all, k)->logo;
 

@@ -212,11 +212,10 @@ static bool tell_watcher(struct mk_inst *giver, const void *fns, void *arg)
 	return true;
 }
 
-static void tell_now(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *user, void *data)
+static void tell_now(struct mk_inst *i, struct mk_entity *, const struct mk_jid *user, void *data)
 {
 	struct one *o = data;
 
-	(void)e;
 	mk_service_each(i, mk_jid_domain(user), "caps-watch", 1, tell_watcher, o);
 	one_free(&o);
 }
@@ -318,9 +317,8 @@ static void keep(struct mk_inst *i, struct mk_store *st, void *data)
 		(void)mk_put(st, &caps_table, row, MK_ANY);
 }
 
-static void kept(struct mk_inst *i, void *data)
+static void kept(struct mk_inst *, void *data)
 {
-	(void)i;
 	drop_question(data);
 }
 
@@ -427,15 +425,13 @@ static const char *node_of(struct mk_str key, const struct mk_stanza *presence)
 }
 
 /* Runs at the home of the client's account, where the answer arrives. */
-static void put_question(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *bare, void *data)
+static void put_question(struct mk_inst *i, struct mk_entity *, const struct mk_jid *, void *data)
 {
 	const struct caps_conf *conf = mk_inst_conf(i);
 	struct question *q = data;
 	struct mk_jid *host = mk_jid_to_domain(q->one->user);
 	struct mk_stanza *s = mk_stanza_new(MK_IQ, "get", host, q->one->client);
 
-	(void)e;
-	(void)bare;
 	mk_elem_set(mk_elem_add(mk_stanza_root(s), "query", NS_INFO), "node",
 		node_of(known_key(q->known), q->one->presence));
 	mk_metric_add(i, ASKED, 1);
@@ -466,7 +462,7 @@ static void ask_next(struct mk_inst *i, struct question *q)
 
 /* ---- storage ------------------------------------------------------------------------------------- */
 
-static void look(struct mk_inst *i, struct mk_store *st, void *data)
+static void look(struct mk_inst *, struct mk_store *st, void *data)
 {
 	struct question *q = data;
 	const struct mk_value key[] = { mk_text(mk_jid_domain(q->domain)), mk_text(known_key(q->known)) };
@@ -474,7 +470,6 @@ static void look(struct mk_inst *i, struct mk_store *st, void *data)
 	struct mk_row old;
 	struct mk_str text;
 
-	(void)i;
 	if (known_key(q->known).p[0] == '0' || mk_get(st, &caps_table, key, &old) != MK_STORE_OK)
 		return;
 	text = mk_value_str(&old.v[C_HASHED]);
@@ -490,12 +485,10 @@ static void look(struct mk_inst *i, struct mk_store *st, void *data)
 	(void)mk_put(st, &caps_table, row, MK_ANY);
 }
 
-static void postpone_one(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *user, void *data)
+static void postpone_one(struct mk_inst *i, struct mk_entity *, const struct mk_jid *, void *data)
 {
 	struct one *o = data;
 
-	(void)e;
-	(void)user;
 	caps_ask_later(i, o->client);
 	one_free(&o);
 }
@@ -529,12 +522,11 @@ static void looked(struct mk_inst *i, void *data)
 	question_free(&q);
 }
 
-void ask_forget_old(struct mk_inst *i, struct mk_store *st)
+void ask_forget_old(struct mk_inst *, struct mk_store *st)
 {
 	const int64_t before = mk_retention_ms() / DAY_MS - KEEP_DAYS;
 	struct mk_cursor c = { .table = &caps_table };
 
-	(void)i;
 	MK_EACH_ROW(row, st, &c)
 		if (row->v[C_SEEN].as.i < before)
 			(void)mk_delete(st, &caps_table, row->v);

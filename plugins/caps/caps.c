@@ -209,14 +209,13 @@ static enum mk_verdict on_gratuitous(struct mk_inst *i, struct mk_iq_req *r)
 static const struct mk_iq gratuitous = { .size = sizeof gratuitous, .xmlns = NS_CAPS_2, .name = "c",
 	.fn = on_gratuitous, .flags = MK_IQ_SET | MK_IQ_HOST };
 
-void caps_alone(struct mk_inst *i, const struct mk_jid *client, const struct known *before,
+void caps_alone(struct mk_inst *, const struct mk_jid *client, const struct known *before,
 	struct known *k)
 {
 	struct mk_session *s = session_of_client(client);
 	const struct session *of = s != NULL ? mk_session_slot_peek(s, slot) : NULL;
 	struct known *ref;
 
-	(void)i;
 	if (of == NULL || of->known != before)
 		return;
 	ref = k != NULL ? known_ref(k) : NULL;
@@ -338,12 +337,11 @@ static enum mk_caps_answer answer(const struct known *k, struct mk_str feature)
 	return known_has(k, feature) ? MK_CAPS_YES : MK_CAPS_NO;
 }
 
-static enum mk_caps_answer session_has(struct mk_inst *i, const struct mk_session *s,
+static enum mk_caps_answer session_has(struct mk_inst *, const struct mk_session *s,
 	struct mk_str feature)
 {
 	const struct session *of = mk_session_slot_peek(s, slot);
 
-	(void)i;
 	return answer(of != NULL ? of->known : NULL, feature);
 }
 
@@ -357,14 +355,13 @@ static enum mk_caps_answer presence_has(struct mk_inst *i, const struct mk_stanz
 	return is;
 }
 
-static bool session_each(struct mk_inst *i, const struct mk_session *s, struct mk_str suffix,
+static bool session_each(struct mk_inst *, const struct mk_session *s, struct mk_str suffix,
 	mk_caps_feature_fn *fn, void *arg)
 {
 	const struct session *of = mk_session_slot_peek(s, slot);
 	struct known *k = of != NULL && of->known != NULL ? known_ref(of->known) : NULL;
 	bool is_known = k != NULL && known_has_features(k);
 
-	(void)i;
 	if (is_known)
 		known_each(k, suffix, fn, arg);
 	known_unref(&k);
@@ -397,24 +394,20 @@ static const struct mk_caps_svc service = { sizeof service, session_has, presenc
 
 /* ---- to another process -------------------------------------------------------------------------------- */
 
-static int session_pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_session *s,
+static int session_pack(struct mk_inst *, const struct mk_entity *, const struct mk_session *,
 	const void *data, struct mk_pack *p)
 {
 	const struct session *of = data;
 
-	(void)i;
-	(void)e;
-	(void)s;
 	mk_pack_str(p, of->known != NULL ? known_key(of->known) : MK_STR_NONE);
 	return 0;
 }
 
-static void look(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *bare, void *data)
+static void look(struct mk_inst *i, struct mk_entity *, const struct mk_jid *bare, void *data)
 {
 	struct mk_session *s = data;
 	const struct session *of = mk_session_slot_peek(s, slot);
 
-	(void)e;
 	if (mk_session_is_open(s) && of != NULL && of->known != NULL && !known_has_features(of->known))
 		ask(i, of->known, bare, mk_session_jid(s), NULL, true);
 	/* Storage may answer after this process has begun to serve. Then watchers have missed something. */
@@ -424,14 +417,13 @@ static void look(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *ba
 
 /* Storage knows it, most of the time. Clients can't be asked before this process serves. */
 static int session_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *s, void *data,
-	struct mk_unpack *u, uint32_t version)
+	struct mk_unpack *u, uint32_t)
 {
 	const struct caps *c = mk_inst_data(i);
 	struct session *of = data;
 	struct mk_str key = mk_unpack_str(u);
 	const size_t prefix = strlen(mk_jid_full(mk_session_jid(s))) + 2;
 
-	(void)version;
 	if (key.n == 0 || key.n >= KNOWN_KEY)
 		return 0;
 	/* "cCLIENT KEY": an answer that counted for this client alone (ask_alone). Ask about KEY. */

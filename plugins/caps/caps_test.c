@@ -130,7 +130,7 @@ static struct mk_str hashed(struct mk_arena *a, int version, const char *xml, co
 	return hash_text(a, version, e, lang, &text) < 0 ? MK_STR_NONE : text;
 }
 
-static void test_examples_of_the_xeps(void **state)
+static void test_examples_of_the_xeps(void **)
 {
 	static const struct { int version; const char *xml, *algo, *hash; } cases[] = {
 		{ 1, exodus, "sha-1", "QgayPKawpkPSDYmwT/WM94uAlu0=" },
@@ -142,7 +142,6 @@ static void test_examples_of_the_xeps(void **state)
 	};
 	char digest[CAPS_DIGEST];
 
-	(void)state;
 	for (size_t k = 0; k < sizeof cases / sizeof *cases; k++) {
 		struct mk_arena *a = mk_arena_new();
 		struct mk_str text = hashed(a, cases[k].version, cases[k].xml, NULL);
@@ -153,11 +152,10 @@ static void test_examples_of_the_xeps(void **state)
 	assert_int_equal(hash_digest(MK_STR("md5"), MK_STR("x"), digest), -MK_ENOENT);
 }
 
-static void test_an_inherited_language_counts(void **state)
+static void test_an_inherited_language_counts(void **)
 {
 	struct mk_arena *a = mk_arena_new();
 
-	(void)state;
 	assert_string_equal(hashed(a, 1, INFO "<identity category='a' type='b'/></query>", "de").p, "a/b/de/<");
 	assert_string_equal(hashed(a, 1, INFO "<identity category='a' type='b'/></query>", NULL).p, "a/b//<");
 	assert_string_equal(hashed(a, 2, INFO "<identity category='a' type='b'/></query>", "de").p,
@@ -170,7 +168,7 @@ static void test_an_inherited_language_counts(void **state)
 #define HIDDEN " type='hidden'"
 
 /* XEP-0115 5.4 and XEP-0390 4.1. */
-static void test_ill_formed_answers(void **state)
+static void test_ill_formed_answers(void **)
 {
 	static const struct { const char *xml; bool first, second; } cases[] = {
 		{ INFO "<feature var='a'/><feature var='a'/></query>", false, true },
@@ -181,7 +179,6 @@ static void test_ill_formed_answers(void **state)
 		{ INFO "<other xmlns='urn:example'/></query>", true, false },
 	};
 
-	(void)state;
 	for (size_t k = 0; k < sizeof cases / sizeof *cases; k++) {
 		struct mk_arena *a = mk_arena_new();
 		assert_int_equal(hashed(a, 1, cases[k].xml, NULL).p != NULL, cases[k].first);
@@ -190,20 +187,18 @@ static void test_ill_formed_answers(void **state)
 	}
 }
 
-static void count(void *arg, struct mk_str feature)
+static void count(void *arg, struct mk_str)
 {
-	(void)feature;
 	++*(int *)arg;
 }
 
-static void test_features_are_found(void **state)
+static void test_features_are_found(void **)
 {
 	struct mk_arena *a = mk_arena_new();
 	struct cache *c = cache_new(100);
 	struct known *k = cache_get(c, MK_STR("x"), true), *again;
 	int n = 0;
 
-	(void)state;
 	assert_false(known_has_features(k));
 	known_set(k, 2, hashed(a, 2, tkabber, NULL));
 	assert_true(known_has(k, MK_STR("urn:xmpp:avatar:metadata+notify")));
@@ -222,7 +217,7 @@ static void test_features_are_found(void **state)
 }
 
 /* Both texts, and so both hashes, are the same: somebody hides a feature in the name of a form. */
-static void test_nobody_can_answer_with_fewer_features(void **state)
+static void test_nobody_can_answer_with_fewer_features(void **)
 {
 	static const char honest[] = INFO "<feature var='a'/><feature var='b'/><feature var='c'/></query>",
 		forged[] = INFO "<feature var='a'/><x xmlns='jabber:x:data' type='result'>"
@@ -232,7 +227,6 @@ static void test_nobody_can_answer_with_fewer_features(void **state)
 	struct known *k = cache_get(c, MK_STR("x"), true);
 	struct mk_str text = hashed(a, 1, forged, NULL);
 
-	(void)state;
 	assert_true(mk_str_eq(text, hashed(a, 1, honest, NULL)));
 	known_set(k, 1, text);
 	assert_true(known_has(k, MK_STR("b")));
@@ -242,14 +236,13 @@ static void test_nobody_can_answer_with_fewer_features(void **state)
 	mk_arena_free(&a);
 }
 
-static void test_the_cache_is_bounded(void **state)
+static void test_the_cache_is_bounded(void **)
 {
 	struct cache *c = cache_new(80);
 	struct known *first = cache_get(c, MK_STR("first"), true), *k;
 	char key[32];
 	int left = 0;
 
-	(void)state;
 	for (int n = 0; n < 10000; n++) {
 		k = cache_get(c, (struct mk_str){ key, (size_t)snprintf(key, sizeof key, "%d", n) }, true);
 		known_unref(&k);

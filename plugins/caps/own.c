@@ -149,12 +149,11 @@ static bool is_node(const char *node, const struct answer *a)
 }
 
 void own_info(struct mk_inst *i, const struct mk_jid *about, const char *node,
-	const struct mk_jid *asker, struct mk_elem *query)
+	const struct mk_jid *, struct mk_elem *query)
 {
 	const struct caps *c = mk_inst_data(i);
 	struct mk_elem *old = NULL, *e;
 
-	(void)asker;
 	if (node == NULL && mk_workaround(i, &wa_features)) {
 		mk_elem_set(mk_elem_add(query, "feature", NULL), "var", NS_HASHES);
 		for (int k = 0; k < ALGOS; k++)

@@ -161,19 +161,17 @@ struct call {
 	char bytes[];
 };
 
-static void answer_command(struct mk_inst *i, struct mk_json *answer, void *deferred)
+static void answer_command(struct mk_inst *, struct mk_json *answer, void *deferred)
 {
 	struct mk_cmd_deferred *command = deferred;
 
-	(void)i;
 	mk_cmd_answer(&command, answer);
 }
 
-static void call_begin(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *about, void *data)
+static void call_begin(struct mk_inst *i, struct mk_entity *, const struct mk_jid *about, void *data)
 {
 	struct call *call = data;
 
-	(void)e;
 	ask(i, about, call->name, (struct mk_str){ call->bytes, call->n }, answer_command, call->command);
 	mk_free(call);
 }
@@ -222,11 +220,10 @@ static void reading_run(struct mk_inst *i, struct mk_store *st, void *data)
 	reply(&r->asker, r->fn(i, st, r->about, r->question));
 }
 
-static void reading_done(struct mk_inst *i, void *data)
+static void reading_done(struct mk_inst *, void *data)
 {
 	struct reading *r = data;
 
-	(void)i;
 	if (r->asker != NULL)
 		mk_cluster_answer(&r->asker, -MK_ECLOSED, MK_STR_NONE);
 	mk_json_free(&r->question);

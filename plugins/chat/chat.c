@@ -56,11 +56,10 @@ bool admit(struct mk_inst *i, const struct mk_jid *account, struct mk_cluster_qu
 	return false;
 }
 
-static bool is_not_its_room(struct mk_inst *giver, const void *fns, void *arg)
+static bool is_not_its_room(struct mk_inst *giver, const void *, void *arg)
 {
 	const struct mk_jid **room = arg;
 
-	(void)fns;
 	if (mk_claim_is_of(giver, *room))
 		*room = NULL;
 	return *room != NULL;
@@ -80,10 +79,9 @@ enum chat_type chat_type_of(struct mk_inst *i, const struct mk_jid *with)
 	return with != NULL ? CHAT_DIRECT : CHAT_UNSUPPORTED;
 }
 
-static void on_reading(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void on_reading(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
-	(void)e;
 	reply_from_job(i, m, q, mk_streq(m->name, ASK_LIST) ? list_read : history_read);
 }
 

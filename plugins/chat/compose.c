@@ -282,9 +282,8 @@ int compose_positions(struct mk_cmd *c, struct mk_stanza *s)
 	return 0;
 }
 
-int compose_blocklist(struct mk_cmd *c, struct mk_stanza *s)
+int compose_blocklist(struct mk_cmd *, struct mk_stanza *s)
 {
-	(void)c;
 	mk_elem_add(mk_stanza_root(s), "blocklist", NS_BLOCKING);
 	return 0;
 }

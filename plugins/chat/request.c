@@ -67,12 +67,11 @@ static struct mk_json *failure_of(const struct service *service, const struct mk
 	return refusal(condition, text);
 }
 
-static void on_answer(struct mk_inst *i, const struct mk_stanza *iq, void *request)
+static void on_answer(struct mk_inst *, const struct mk_stanza *iq, void *request)
 {
 	struct request *r = request;
 	const struct mk_elem *e;
 
-	(void)i;
 	if (iq == NULL)
 		mk_cluster_answer(&r->question, -MK_ETIMEOUT, MK_STR_NONE);
 	else if ((e = mk_elem_child(mk_stanza_elem(iq), "error", NULL)) != NULL)
@@ -92,12 +91,11 @@ static const struct service *service_for(const struct mk_stanza *iq)
 	return NULL;
 }
 
-void on_request(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+void on_request(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
 	struct mk_stanza *s = stanza_of_question(i, m, &q);
 
-	(void)e;
 	if (s == NULL)
 		return;
 	const struct service *service = service_for(s);

@@ -82,19 +82,17 @@ enum mk_verdict on_deliver(struct mk_inst *i, struct mk_ev_stanza *ev)
 	return MK_NEXT;
 }
 
-static void on_room_kept(struct mk_inst *i, bool is_kept, void *question)
+static void on_room_kept(struct mk_inst *, bool is_kept, void *question)
 {
 	struct mk_cluster_question *q = question;
 
-	(void)i;
 	reply(&q, is_kept ? success() : failure("try-again", "the server is stopping"));
 }
 
 /* At the room's home. A message to a room is not journaled, only the copies that the room makes of it. */
-void on_barrier(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+void on_barrier(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
-	(void)e;
 	if (q != NULL)
 		mk_kept_then(i, m->about, on_room_kept, q);
 }
@@ -104,9 +102,8 @@ static void finish_anyway(void *sending)
 	finish(sending);
 }
 
-static void on_verdict_seen(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *user, void *sending)
+static void on_verdict_seen(struct mk_inst *, struct mk_entity *, const struct mk_jid *, void *sending)
 {
-	(void)i, (void)e, (void)user;
 	finish(sending);
 }
 
@@ -244,13 +241,12 @@ static void send_once(struct sending *x, bool may_be_repeat)
 		check_and_send(x);
 }
 
-void on_send(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+void on_send(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
 	const bool may_be_repeat = mk_streq(m->name, ASK_SEND_ONCE);
 	struct mk_stanza *s = stanza_of_question(i, m, &q);
 
-	(void)e;
 	if (s == NULL)
 		return;
 	struct sending *x = mk_alloc(sizeof *x);

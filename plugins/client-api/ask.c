@@ -47,14 +47,13 @@ static uint16_t error_of(struct ask *a, const struct mk_elem *answer)
 	return MK_ERR_UNDEFINED_CONDITION;
 }
 
-static void on_reply(struct mk_inst *i, const struct mk_cluster_reply *reply, size_t n, void *data)
+static void on_reply(struct mk_inst *, const struct mk_cluster_reply *reply, size_t n, void *data)
 {
 	struct ask *a = data;
 	struct mk_elem *answer = NULL;
 	uint16_t error = 0;
 	int64_t code;
 
-	(void)i;
 	if (reply == NULL || n == 0 || reply->err != 0) {
 		error = MK_ERR_SERVICE_UNAVAILABLE;
 	} else if (reply->bytes.n != 0 && *reply->bytes.p == '<') {
@@ -93,11 +92,10 @@ void ask_iq(struct ask *a, const struct mk_jid *to, bool is_set, const struct mk
 
 struct errand { struct ask *ask; struct mk_stanza *stanza; };
 
-static void back(struct mk_inst *i, void *data)
+static void back(struct mk_inst *, void *data)
 {
 	struct ask *a = data;
 
-	(void)i;
 	a->then(a, a->error, NULL);
 }
 
@@ -113,11 +111,10 @@ static void on_sent_here(struct mk_inst *i, uint16_t error, const char *text, vo
 		mk_worker_ask(i, a->worker, back, a);
 }
 
-static void at_home(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *bare, void *data)
+static void at_home(struct mk_inst *i, struct mk_entity *, const struct mk_jid *, void *data)
 {
 	struct errand *x = data;
 
-	(void)e, (void)bare;
 	mk_send_as_client(i, &x->stanza, on_sent_here, x->ask);
 }
 

@@ -79,9 +79,8 @@ void ask_exists(struct ask *a, const char *command, const char *key,
 		.name = mk_jid_full(a->me) }, command, args, done, a);
 }
 
-static void on_room_info(struct mk_inst *i, const struct mk_cmd_told *told, void *data)
+static void on_room_info(struct mk_inst *, const struct mk_cmd_told *told, void *data)
 {
-	(void)i;
 	if (told != NULL && told->code == NULL)
 		say_text(data, 403, "You are not a member of this room");
 	else if (told != NULL && mk_streq(told->code, "not-found"))
@@ -112,18 +111,16 @@ void say_error(struct ask *a, uint16_t error)
 		: a->is_mongooseim && status == 403 ? "You may not do that" : "");
 }
 
-void say_done(struct ask *a, uint16_t error, const struct mk_elem *payload)
+void say_done(struct ask *a, uint16_t error, const struct mk_elem *)
 {
-	(void)payload;
 	if (error == 0)
 		say_nothing(a, 204);
 	else
 		say_error(a, error);
 }
 
-void say_sent(struct ask *a, uint16_t error, const struct mk_elem *payload)
+void say_sent(struct ask *a, uint16_t error, const struct mk_elem *)
 {
-	(void)payload;
 	if (error == 0)
 		say_id(a, 200, a->id);
 	else
@@ -316,17 +313,15 @@ static int start(struct mk_inst *i)
 	return r < 0 ? r : sse_start(i);
 }
 
-static void stop(struct mk_inst *i)
+static void stop(struct mk_inst *)
 {
-	(void)i;
 	watch_stop();
 }
 
 static const char *const needs[] = { "http", "?api-token", NULL };
 
-static void requirements(struct mk_requirements *r, const void *conf)
+static void requirements(struct mk_requirements *r, const void *)
 {
-	(void)conf;
 	mk_require_route(r, "client-api", "no app can use the API");
 }
 

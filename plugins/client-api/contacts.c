@@ -28,12 +28,11 @@ static struct mk_json *rows_of(const struct mk_cmd_told *told)
 	return rows;
 }
 
-static void on_list(struct mk_inst *i, const struct mk_cmd_told *told, void *data)
+static void on_list(struct mk_inst *, const struct mk_cmd_told *told, void *data)
 {
 	struct ask *a = data;
 	struct mk_json *rows, *all;
 
-	(void)i;
 	if (told == NULL || told->code != NULL) {
 		say_nothing(a, 503);
 		return;
@@ -71,11 +70,10 @@ static void set_item(struct ask *a, const struct mk_jid *contact, const char *su
 	ask_iq(a, a->me, true, query, then);
 }
 
-static void on_account(struct mk_inst *i, const struct mk_cmd_told *told, void *data)
+static void on_account(struct mk_inst *, const struct mk_cmd_told *told, void *data)
 {
 	struct ask *a = data;
 
-	(void)i;
 	if (told != NULL && told->code == NULL)
 		set_item(a, a->other, NULL, say_done);
 	else if (told != NULL && mk_streq(told->code, "not-found"))
@@ -102,11 +100,10 @@ void contact_remove(struct ask *a) { set_item(a, a->other, "remove", say_done); 
 /* {"to_delete": [...]}: one after the other; a->out has those that could not be. */
 static void remove_next(struct ask *a);
 
-static void removed(struct ask *a, uint16_t error, const struct mk_elem *payload)
+static void removed(struct ask *a, uint16_t error, const struct mk_elem *)
 {
 	const struct mk_json *all = mk_json_get(a->body, "to_delete");
 
-	(void)payload;
 	if (error != 0)
 		json_put_text(a->out, NULL, mk_json_text(mk_json_at(all, a->next), ""));
 	a->next++;
@@ -158,7 +155,7 @@ void contacts_remove(struct ask *a)
 
 /* ---- subscriptions ------------------------------------------------------------------------------ */
 
-static void on_known(struct mk_inst *i, const struct mk_cmd_told *told, void *data)
+static void on_known(struct mk_inst *, const struct mk_cmd_told *told, void *data)
 {
 	struct ask *a = data;
 	const char *action = body_text(a, "action");
@@ -167,7 +164,6 @@ static void on_known(struct mk_inst *i, const struct mk_cmd_told *told, void *da
 	struct mk_jid *bare;
 	bool is_known = false;
 
-	(void)i;
 	if (told == NULL || told->code != NULL) {
 		say_nothing(a, 503);
 		return;

@@ -97,13 +97,12 @@ static void put_marker(struct mk_json *o, const struct mk_elem *m)
 	mk_json_put(o, "chat_marker", marker);
 }
 
-struct mk_json *room_message_json(const struct mk_elem *m, int64_t id, bool is_mongooseim)
+struct mk_json *room_message_json(const struct mk_elem *m, int64_t id, bool)
 {
 	const char *from = mk_elem_attr(m, "from"), *who = from != NULL ? strchr(from, '/') : NULL;
 	const struct mk_elem *body = mk_elem_child(m, "body", NULL);
 	struct mk_json *o = mk_json_object();
 
-	(void)is_mongooseim;
 	json_put_str(o, "from", mk_strz(who != NULL ? who + 1 : from));
 	put_id(o, m, id);
 	if (put_change(o, m))

@@ -86,12 +86,11 @@ static void read_archive(struct mk_inst *, struct mk_store *st, void *data)
 	}
 }
 
-static void tell_archive(struct mk_inst *i, void *data)
+static void tell_archive(struct mk_inst *, void *data)
 {
 	struct listing *l = data;
 	struct mk_json *all = mk_json_array();
 
-	(void)i;
 	while (l->n > 0)
 		mk_json_put(all, NULL, l->item[--l->n]);
 	mk_jid_unref(&l->owner);

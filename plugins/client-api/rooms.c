@@ -41,9 +41,8 @@ static bool add_config(struct ask *a, struct mk_elem *to)
 	return true;
 }
 
-static void created(struct ask *a, uint16_t error, const struct mk_elem *payload)
+static void created(struct ask *a, uint16_t error, const struct mk_elem *)
 {
-	(void)payload;
 	if (error == 0)
 		say_id(a, a->status, id_of(a, a->other));
 	else
@@ -176,12 +175,11 @@ static void ask_next(struct ask *a)
 	ask_iq(a, a->other, false, query(a, NS_LIGHT "#configuration"), on_config);
 }
 
-static void on_rooms(struct mk_inst *i, const struct mk_cmd_told *told, void *data)
+static void on_rooms(struct mk_inst *, const struct mk_cmd_told *told, void *data)
 {
 	struct ask *a = data;
 	struct mk_json *rows = NULL;
 
-	(void)i;
 	if (told == NULL || (told->code != NULL && strcmp(told->code, "not-found") != 0)) {
 		say_nothing(a, 503);
 		return;
@@ -244,12 +242,11 @@ static const char *add_content(const struct ask *a, struct mk_elem *m)
 
 /* Membership is checked first: the room would refuse a non-member by a message, which nothing here
  * awaits. */
-static void may_say(struct ask *a, uint16_t error, const struct mk_elem *payload)
+static void may_say(struct ask *a, uint16_t error, const struct mk_elem *)
 {
 	struct mk_stanza *s;
 	const char *why;
 
-	(void)payload;
 	if (error != 0) {
 		say_error(a, error);
 		return;
@@ -268,9 +265,8 @@ static void may_say(struct ask *a, uint16_t error, const struct mk_elem *payload
 
 void room_say(struct ask *a) { ask_iq(a, a->other, false, query(a, NS_LIGHT "#configuration"), may_say); }
 
-static void may_read(struct ask *a, uint16_t error, const struct mk_elem *payload)
+static void may_read(struct ask *a, uint16_t error, const struct mk_elem *)
 {
-	(void)payload;
 	if (error == 0)
 		archive_list(a, a->other, NULL, room_message_json);
 	else

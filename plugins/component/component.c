@@ -282,9 +282,8 @@ static void stop(struct mk_inst *i)
 	delegation_stop(i);
 }
 
-static int reload(struct mk_inst *i, const void *conf, struct mk_diag *d)
+static int reload(struct mk_inst *i, const void *conf, struct mk_diag *)
 {
-	(void)d;
 	hosts_expect(conf);
 	hosts_renew(i);
 	return reserve(i, conf);
@@ -324,9 +323,8 @@ static const struct mk_transport transport = { .size = sizeof transport, .conf =
 
 static const char *const gives[] = { "svc:roster-watch/1", NULL };
 
-static void requirements(struct mk_requirements *r, const void *conf)
+static void requirements(struct mk_requirements *r, const void *)
 {
-	(void)conf;
 	mk_require_listener(r, "component", "no component can connect");
 }
 

@@ -75,11 +75,10 @@ static void look_later(struct conn *c)
 		c->look = mk_timer_start(c->inst, LOOK_MS, look, c);
 }
 
-static void look(struct mk_inst *i, void *data)
+static void look(struct mk_inst *, void *data)
 {
 	struct conn *c = data;
 
-	(void)i;
 	c->look = NULL;
 	drop_taken(c);
 	look_later(c);
@@ -426,11 +425,10 @@ void conn_refuse(struct conn *c, const char *condition, const char *text)
 	end(c, condition);
 }
 
-static void on_late(struct mk_inst *i, void *data)
+static void on_late(struct mk_inst *, void *data)
 {
 	struct conn *c = data;
 
-	(void)i;
 	c->late = NULL;
 	conn_refuse(c, "connection-timeout", "it has not said who it is in time");
 }
@@ -492,11 +490,10 @@ static void on_element(struct mk_xmlstream *x, const struct mk_elem *e)
 
 /* ---- its life ---------------------------------------------------------------------- */
 
-void conn_displace(struct mk_inst *i, void *conn)
+void conn_displace(struct mk_inst *, void *conn)
 {
 	struct conn *c = conn;
 
-	(void)i;
 	if (c->stream != NULL) {
 		drop_taken(c);
 		mk_xmlstream_close(c->stream, "conflict", "another connection has its address");

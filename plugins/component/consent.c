@@ -117,15 +117,14 @@ static void drop_oldest(void)
 }
 
 /* At the home of the user: "ENTITY\nNAMESPACES". */
-static void on_question(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
-	struct mk_cluster_question *cq)
+static void on_question(struct mk_inst *, const struct mk_cluster_msg *m, struct mk_entity *,
+	struct mk_cluster_question *)
 {
 	const char *end = memchr(m->bytes.p, '\n', m->bytes.n);
 	struct question *q;
 	char challenge[32];
 	bool may;
 
-	(void)i, (void)e, (void)cq;
 	if (end == NULL || m->about == NULL)
 		return;
 	mk_token(challenge, sizeof challenge, 16);
@@ -280,11 +279,10 @@ static enum mk_verdict keep(struct mk_inst *i, struct mk_ev_stanza *ev, struct m
 		c.entity == NULL ? "this request is no longer pending" : NULL);
 }
 
-static enum mk_verdict on_message(struct mk_inst *i, struct mk_ev_stanza *ev)
+static enum mk_verdict on_message(struct mk_inst *, struct mk_ev_stanza *ev)
 {
 	const struct mk_elem *x;
 
-	(void)i;
 	if (atomic_load_explicit(&questions_n, memory_order_relaxed) == 0 || mk_jid_local(ev->to).n != 0 ||
 	    !mk_str_eq(mk_jid_domain(ev->to), mk_jid_domain(ev->from)))
 		return MK_NEXT;
@@ -333,7 +331,7 @@ static const char *left_of(struct list *l, const char *entity, const char *names
 	return left;
 }
 
-static int configure(struct mk_inst *i, const struct mk_adhoc *h, struct mk_adhoc_call *c,
+static int configure(struct mk_inst *, const struct mk_adhoc *h, struct mk_adhoc_call *c,
 	struct mk_store *st)
 {
 	struct mk_jid *user = mk_jid_to_bare(h->from(c));
@@ -341,7 +339,6 @@ static int configure(struct mk_inst *i, const struct mk_adhoc *h, struct mk_adho
 	char *rest, *entity, *namespaces;
 	int r = 0;
 
-	(void)i;
 	grants_each(user, note, &l);
 	if (*l.entities == '\0') {
 		h->note(c, MK_ADHOC_INFO, "Nobody answers requests for you but this server.");

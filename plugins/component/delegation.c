@@ -178,23 +178,21 @@ static struct mk_elem *request_of(struct mk_arena *a, const struct mk_stanza *s)
 	return iq;
 }
 
-static void ask_component(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *bare, void *data)
+static void ask_component(struct mk_inst *i, struct mk_entity *, const struct mk_jid *, void *data)
 {
 	struct work *w = data;
 	struct mk_stanza *s = mk_stanza_new(MK_IQ, "set", w->host, w->component);
 	struct mk_elem *at = mk_elem_add(mk_elem_add(mk_stanza_root(s), "delegation", NS_DELEGATION),
 		"forwarded", NS_FORWARD);
 
-	(void)e, (void)bare;
 	mk_elem_adopt(at, request_of(mk_stanza_arena(s), w->request));
 	mk_iq_ask(i, &s, TIME_TO_ANSWER, on_answer, w);
 }
 
-static void node_answered(struct mk_inst *i, const struct mk_cluster_reply *reply, size_t n, void *data)
+static void node_answered(struct mk_inst *, const struct mk_cluster_reply *reply, size_t n, void *data)
 {
 	struct mk_elem *iq;
 
-	(void)i;
 	if (reply == NULL || n == 0 || reply->err != 0 ||
 	    mk_elem_read(mk_turn_arena(), reply->bytes, &iq) < 0)
 		give_up(data);
@@ -363,13 +361,12 @@ static void keep_ability(const char *address, const char *node, const char *xml)
 	pthread_mutex_unlock(&lock);
 }
 
-static void on_able(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
-	struct mk_cluster_question *q)
+static void on_able(struct mk_inst *, const struct mk_cluster_msg *m, struct mk_entity *,
+	struct mk_cluster_question *)
 {
 	char *rest = mk_arena_strndup(mk_turn_arena(), m->bytes.p, m->bytes.n);
 	const char *address = cut_line(&rest), *node = address != NULL ? cut_line(&rest) : NULL;
 
-	(void)i, (void)e, (void)q;
 	if (node != NULL && m->node != MK_CLUSTER_HERE)
 		keep_ability(address, node, rest);
 }
@@ -400,12 +397,11 @@ static void on_abilities(struct mk_inst *i, const struct mk_stanza *answer, void
 	interview_free(v);
 }
 
-static void ask_abilities(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *bare, void *data)
+static void ask_abilities(struct mk_inst *i, struct mk_entity *, const struct mk_jid *, void *data)
 {
 	struct interview *v = data;
 	struct mk_stanza *s = mk_stanza_new(MK_IQ, "get", v->host, v->component);
 
-	(void)e, (void)bare;
 	mk_elem_set(mk_elem_add(mk_stanza_root(s), "query", NS_INFO), "node", v->node);
 	mk_iq_ask(i, &s, TIME_TO_ANSWER, on_abilities, v);
 }
@@ -437,13 +433,12 @@ void delegation_interview(struct mk_inst *i, const struct mk_jid *user, const ch
 }
 
 static void on_interview(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
-	struct mk_cluster_question *q)
+	struct mk_cluster_question *)
 {
 	char *text = mk_arena_strndup(mk_turn_arena(), m->bytes.p, m->bytes.n);
 	const char *host = cut_line(&text), *rest = text;
 	struct mk_str xmlns;
 
-	(void)q;
 	while (host != NULL && (xmlns = take_word(&rest)).n != 0) {
 		struct interview *v = mk_alloc(sizeof *v);
 		*v = (struct interview){ mk_jid_ref(m->about), NULL, mk_strdup(mk_jid_full(m->about)),
@@ -566,11 +561,10 @@ static void nest_entity(void *arg, const char *entity, const char *namespaces)
 }
 
 static void nest(struct mk_inst *i, const struct mk_jid *about, const char *node,
-	const struct mk_jid *asker, struct mk_elem *query)
+	const struct mk_jid *, struct mk_elem *query)
 {
 	const struct settings *c = mk_inst_conf(i);
 
-	(void)asker;
 	for (uint32_t k = 0; k < c->components.n && node == NULL; k++) {
 		const struct host_settings *h = c->components.v[k].values;
 		const char *name = c->components.v[k].name;
@@ -609,11 +603,10 @@ int delegation_start(struct mk_inst *i)
 	return r < 0 ? r : mk_disco_extend(i, MK_DISCO_HOST | MK_DISCO_ACCOUNT, false, nest);
 }
 
-void delegation_stop(struct mk_inst *i)
+void delegation_stop(struct mk_inst *)
 {
 	struct ability *a;
 
-	(void)i;
 	while ((a = abilities) != NULL) {
 		abilities = a->next;
 		mk_free(a->address);

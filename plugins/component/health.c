@@ -61,11 +61,10 @@ static void report(struct mk_check *c, const char *setting, const struct mk_jid 
 			last_refusal(mk_check_arena(c), name));
 }
 
-void health_of_domain(struct mk_inst *i, struct mk_check *c, const struct mk_jid *domain, struct mk_store *st)
+void health_of_domain(struct mk_inst *i, struct mk_check *c, const struct mk_jid *domain, struct mk_store *)
 {
 	const struct settings *s = mk_inst_conf(i);
 
-	(void)st;
 	/* Without a listener, the requirement has been reported. */
 	if (mk_check_may_probe(c) || mk_transport_port(i) == 0)
 		return;

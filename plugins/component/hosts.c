@@ -245,9 +245,8 @@ static void renewal_free(void *data)
 	mk_free(r);
 }
 
-static void renew_there(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *bare, void *data)
+static void renew_there(struct mk_inst *i, struct mk_entity *, const struct mk_jid *, void *data)
 {
-	(void)e, (void)bare;
 	mk_worker_ask(i, ((struct renewal *)data)->conn->worker, conn_renew, data);
 }
 
@@ -351,9 +350,8 @@ static void add_far(const struct mk_inst *i, const struct mk_jid *about, struct 
 }
 
 void hosts_items(struct mk_inst *i, const struct mk_jid *about, const char *node,
-	const struct mk_jid *asker, struct mk_elem *query)
+	const struct mk_jid *, struct mk_elem *query)
 {
-	(void)asker;
 	if (node != NULL)
 		return;
 	pthread_rwlock_rdlock(&lock);

@@ -33,11 +33,10 @@ static void fetch_end(struct conn *c, struct fetch *f)
 	mk_free(f);
 }
 
-static void on_timeout(struct mk_inst *i, void *data)
+static void on_timeout(struct mk_inst *, void *data)
 {
 	struct fetch *f = data;
 
-	(void)i;
 	f->timer = NULL;
 	fetch_end(f->conn, f);
 }

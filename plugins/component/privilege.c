@@ -153,14 +153,13 @@ static const struct mk_elem *wrapped(const struct mk_stanza *request)
 	return mk_elem_child(mk_elem_first(mk_stanza_elem(request)), "iq", "jabber:client");
 }
 
-static void on_answer(struct mk_inst *i, const struct mk_stanza *answer, void *data)
+static void on_answer(struct mk_inst *, const struct mk_stanza *answer, void *data)
 {
 	struct errand *e = data;
 	const struct mk_jid *user = mk_stanza_to(e->request);
 	struct mk_elem *at, *iq;
 	struct mk_stanza *told;
 
-	(void)i;
 	if (answer == NULL) {
 		refuse(e->request, MK_ERR_REMOTE_SERVER_TIMEOUT, NULL);
 		errand_free(e);
@@ -184,11 +183,10 @@ static void on_answer(struct mk_inst *i, const struct mk_stanza *answer, void *d
 	errand_free(e);
 }
 
-static void home_was_told(struct mk_inst *i, const struct mk_stanza *answer, void *data)
+static void home_was_told(struct mk_inst *, const struct mk_stanza *answer, void *data)
 {
 	struct mk_cluster_question *q = data;
 
-	(void)i;
 	if (answer != NULL)
 		mk_cluster_answer(&q, 0, mk_stanza_write(mk_turn_arena(), answer));
 	else
@@ -203,11 +201,10 @@ struct visit {
 	enum mk_auth_answer has_user;
 };
 
-static void visit_find_user(struct mk_inst *i, struct mk_store *st, void *data)
+static void visit_find_user(struct mk_inst *, struct mk_store *st, void *data)
 {
 	struct visit *v = data;
 
-	(void)i;
 	v->has_user = mk_account_exists(st, mk_stanza_from(v->question));
 }
 
@@ -228,14 +225,13 @@ static void visit_go_on(struct mk_inst *i, void *data)
 }
 
 /* The user's home, wherever that is: the answer arrives there. */
-static void at_home(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *entity,
+static void at_home(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
 	struct mk_stanza *s;
 	struct mk_jid *actor;
 	struct visit *v;
 
-	(void)entity;
 	if (q == NULL)
 		return;
 	if (!read_stanza(m->bytes, &s, &actor)) {
@@ -269,12 +265,11 @@ static void home_answered(struct mk_inst *i, const struct mk_cluster_reply *repl
 	mk_stanza_unref(&answer);
 }
 
-static void find_user(struct mk_inst *i, struct mk_store *st, void *data)
+static void find_user(struct mk_inst *, struct mk_store *st, void *data)
 {
 	struct errand *e = data;
 	const struct mk_jid *user = mk_stanza_to(e->request);
 
-	(void)i;
 	e->has_user = mk_region_is_remote(user) ? MK_AUTH_YES : mk_account_exists(st, user);
 }
 
@@ -384,22 +379,20 @@ static void on_iq(struct mk_inst *i, struct mk_stanza *s, const struct host_sett
 /* ---- messages ---------------------------------------------------------------------- */
 
 /* The reply is empty, or has the stanza error as one byte, followed by its text. */
-static void on_sent(struct mk_inst *i, uint16_t error, const char *text, void *data)
+static void on_sent(struct mk_inst *, uint16_t error, const char *text, void *data)
 {
 	struct mk_cluster_question *q = data;
 
-	(void)i;
 	mk_cluster_answer(&q, 0, error == 0 ? MK_STR_NONE
 		: mk_strz(mk_arena_printf(mk_turn_arena(), "%c%s", 'A' + error, text != NULL ? text : "")));
 }
 
-static void send_at_home(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *entity,
+static void send_at_home(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
 	struct mk_stanza *s = NULL;
 	struct mk_jid *actor = NULL;
 
-	(void)entity;
 	if (q == NULL)
 		return;
 	if (read_stanza(m->bytes, &s, &actor) && actor != NULL && m->about != NULL &&
@@ -414,12 +407,11 @@ static void send_at_home(struct mk_inst *i, const struct mk_cluster_msg *m, stru
 
 struct sending { struct mk_stanza *request, *message; };
 
-static void home_has_sent(struct mk_inst *i, const struct mk_cluster_reply *reply, size_t n, void *data)
+static void home_has_sent(struct mk_inst *, const struct mk_cluster_reply *reply, size_t n, void *data)
 {
 	struct sending *x = data;
 	int err = reply != NULL && n != 0 ? reply->err : -MK_ECLOSED;
 
-	(void)i;
 	if (err == -MK_EVERSION || err == -MK_ENOENT || err == -MK_ELIMIT) {
 		/* The home has not got it: it runs an older version, or this plugin is off there, or the
 		 * message is too large for another region. The recipient gets it all the same. */

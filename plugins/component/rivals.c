@@ -21,14 +21,13 @@ void rivals_tell(struct mk_inst *i, int node, const char *address, int64_t since
 		.version = VERSION, .name = RIVAL, .node = node, .bytes = mk_strz(text) });
 }
 
-static void on_rival(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
-	struct mk_cluster_question *q)
+static void on_rival(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *,
+	struct mk_cluster_question *)
 {
 	const char *text = mk_arena_strndup(mk_turn_arena(), m->bytes.p, m->bytes.n);
 	const char *address = strchr(text, ' ');
 	int64_t theirs, ours;
 
-	(void)e, (void)q;
 	if (m->node < 0 || address == NULL || mk_parse_int((struct mk_str){ text + 1,
 	    (size_t)(address - text - 1) }, 0, INT64_MAX, &theirs) < 0)
 		return;

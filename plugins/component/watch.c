@@ -27,9 +27,8 @@ static bool may_hear(enum right r)
 
 /* ---- rosters ----------------------------------------------------------------------- */
 
-static bool wants(struct mk_inst *i, const struct mk_jid *user)
+static bool wants(struct mk_inst *, const struct mk_jid *)
 {
-	(void)i, (void)user;
 	return may_hear(HEARS_ROSTERS);
 }
 
@@ -139,12 +138,11 @@ static void tell_of(struct mk_inst *i, struct mk_session *s, void *data)
 
 /* Runs on each node when a component connects: sends it the online users, and resets the duplicate
  * filter for contacts. */
-static void on_came(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
-	struct mk_cluster_question *q)
+static void on_came(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *,
+	struct mk_cluster_question *)
 {
 	struct mk_jid *host;
 
-	(void)e, (void)q;
 	if (mk_jid_parse(m->bytes, &host) < 0)
 		return;
 	atomic_fetch_add(&comings, 1);

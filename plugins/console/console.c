@@ -38,9 +38,8 @@ static int start(struct mk_inst *i)
 
 static const char *const needs[] = { "http", "http-api", NULL };
 
-static void requirements(struct mk_requirements *r, const void *conf)
+static void requirements(struct mk_requirements *r, const void *)
 {
-	(void)conf;
 	mk_require_route(r, "console", "nobody can open the console");
 }
 

@@ -137,14 +137,13 @@ static void add_row(struct mk_cmd *c, const struct sample *s, const struct sampl
 		mk_cmd_int(c, series[k].name, s->value[k] - (series[k].is_counter ? previous->value[k] : 0));
 }
 
-static int run(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+static int run(struct mk_inst *, struct mk_cmd *c, struct mk_store *st)
 {
 	struct mk_arena *a = mk_store_arena(st);
 	struct sample *all = mk_arena_alloc(a, (SAMPLES + 1) * sizeof *all), now = measure(a);
 	int64_t minutes = mk_cmd_arg_int(c, "minutes", 60);
 	int n = load(file_path(a), now.time_ms, all);
 
-	(void)i;
 	if (minutes < 1)
 		return mk_cmd_fail(c, -MK_EINVAL, "the number of minutes must be at least 1");
 	if (n < 0)

@@ -200,11 +200,10 @@ static enum mk_verdict on_out(struct mk_inst *i, struct mk_ev_stanza *ev)
 /* ---- messages that wait when the stream ends ------------------------------------------------ */
 
 /* After a shutdown the journal has them, and after a move the other node. */
-static void on_close(struct mk_inst *i, const struct mk_ev_session *ev)
+static void on_close(struct mk_inst *, const struct mk_ev_session *ev)
 {
 	struct csi *c = csi_of(ev->session);
 
-	(void)i;
 	if (c == NULL || c->client == NULL)
 		return;
 	if (ev->reason == MK_CLOSE_SHUTDOWN || ev->reason == MK_CLOSE_MOVED)
@@ -243,42 +242,36 @@ static void set_inactive(struct mk_inst *i, struct mk_session *s)
 	mk_metric_add(i, INACTIVE, 1);
 }
 
-static void on_active(struct mk_inst *i, struct mk_stream *st, const struct mk_elem *e)
+static void on_active(struct mk_inst *, struct mk_stream *st, const struct mk_elem *)
 {
 	struct csi *c = csi_of(mk_stream_session(st));
 
-	(void)i;
-	(void)e;
 	if (c != NULL)
 		set_active(c, mk_stream_session(st));
 }
 
-static void on_inactive(struct mk_inst *i, struct mk_stream *st, const struct mk_elem *e)
+static void on_inactive(struct mk_inst *i, struct mk_stream *st, const struct mk_elem *)
 {
-	(void)e;
 	set_inactive(i, mk_stream_session(st));
 }
 
 static void inline_active(struct mk_inst *i, struct mk_stream *st, const struct mk_elem *request,
-	struct mk_elem *reply)
+	struct mk_elem *)
 {
-	(void)reply;
 	on_active(i, st, request);
 }
 
 static void inline_inactive(struct mk_inst *i, struct mk_stream *st, const struct mk_elem *request,
-	struct mk_elem *reply)
+	struct mk_elem *)
 {
-	(void)reply;
 	on_inactive(i, st, request);
 }
 
 /* 5.2: a stream that resumes a session is active, too. */
-static void on_resumed(struct mk_inst *i, const struct mk_ev_session *ev)
+static void on_resumed(struct mk_inst *, const struct mk_ev_session *ev)
 {
 	struct csi *c = csi_of(ev->session);
 
-	(void)i;
 	if (c != NULL)
 		set_active(c, ev->session);
 }
@@ -301,14 +294,11 @@ static void csi_fini(void *data)
 	mk_free(c->held);
 }
 
-static int csi_pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_session *s,
+static int csi_pack(struct mk_inst *, const struct mk_entity *, const struct mk_session *,
 	const void *data, struct mk_pack *p)
 {
 	const struct csi *c = data;
 
-	(void)i;
-	(void)e;
-	(void)s;
 	mk_pack_int(p, c->is_inactive);
 	mk_pack_int(p, c->n);
 	for (uint32_t n = 0; n < c->n; n++) {
@@ -319,13 +309,11 @@ static int csi_pack(struct mk_inst *i, const struct mk_entity *e, const struct m
 	return 0;
 }
 
-static int csi_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *s, void *data,
-	struct mk_unpack *u, uint32_t version)
+static int csi_unpack(struct mk_inst *i, struct mk_entity *, struct mk_session *s, void *data,
+	struct mk_unpack *u, uint32_t)
 {
 	struct csi *c = data;
 
-	(void)e;
-	(void)version;
 	c->inst = i;
 	c->is_inactive = mk_unpack_int(u, 0, 1) != 0;
 	mk_metric_add(i, INACTIVE, c->is_inactive);
@@ -349,11 +337,10 @@ static int csi_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session 
 
 /* ---- the plugin ------------------------------------------------------------------------------- */
 
-static bool svc_is_inactive(struct mk_inst *i, const struct mk_session *s)
+static bool svc_is_inactive(struct mk_inst *, const struct mk_session *s)
 {
 	const struct csi *c = csi_of(s);
 
-	(void)i;
 	return c != NULL && c->is_inactive;
 }
 

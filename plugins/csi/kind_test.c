@@ -44,9 +44,8 @@ static const struct { const char *xml; enum csi_kind kind; } rows[] = {
 	{ "<iq xmlns='jabber:client' type='result' id='1'/>", CSI_NOW },
 };
 
-static void test_kinds(void **state)
+static void test_kinds(void **)
 {
-	(void)state;
 	for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
 		struct mk_arena *a = mk_arena_new();
 		struct mk_stanza *s;

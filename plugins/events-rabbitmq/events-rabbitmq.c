@@ -64,11 +64,10 @@ struct state {
 
 static bool is_set(const char *text) { return text != NULL && *text != '\0'; }
 
-static bool wants(struct mk_inst *i, const char *kind, enum mk_stanza_type type)
+static bool wants(struct mk_inst *i, const char *, enum mk_stanza_type type)
 {
 	const struct settings *c = mk_inst_conf(i);
 
-	(void)kind;
 	return is_set(type == MK_TYPE_CHAT ? c->chat
 		: type == MK_TYPE_GROUPCHAT ? c->groupchat : c->presence);
 }

@@ -23,7 +23,7 @@ static bool route(struct mk_arena *a, const struct routes *r, const char *user, 
 	return route_event(a, r, &e, m);
 }
 
-static void test_exchanges_and_keys(void **state)
+static void test_exchanges_and_keys(void **)
 {
 	static const struct { const char *json, *exchange, *key; } cases[] = {
 		{ ONLINE, "presence", "a@b" },
@@ -39,7 +39,6 @@ static void test_exchanges_and_keys(void **state)
 	struct mk_arena *a = mk_arena_new();
 	struct link_message m;
 
-	(void)state;
 	for (size_t k = 0; k < sizeof cases / sizeof *cases; k++) {
 		assert_true(route(a, &routes, "a@b", cases[k].json, &m));
 		assert_string_equal(m.exchange, cases[k].exchange);
@@ -50,39 +49,36 @@ static void test_exchanges_and_keys(void **state)
 	mk_arena_free(&a);
 }
 
-static void test_an_exchange_that_is_turned_off(void **state)
+static void test_an_exchange_that_is_turned_off(void **)
 {
 	const struct routes only_rooms = { NULL, { "", "out", "in" }, routes.groupchat };
 	struct mk_arena *a = mk_arena_new();
 	struct link_message m;
 
-	(void)state;
 	assert_false(route(a, &only_rooms, "a@b", ONLINE, &m));
 	assert_false(route(a, &only_rooms, "a@b", EVENT("sent", "chat"), &m));
 	assert_true(route(a, &only_rooms, "a@b", EVENT("sent", "groupchat"), &m));
 	mk_arena_free(&a);
 }
 
-static void test_a_key_has_at_most_255_bytes(void **state)
+static void test_a_key_has_at_most_255_bytes(void **)
 {
 	struct mk_arena *a = mk_arena_new();
 	const char *user = mk_arena_printf(a, "%0250d@b", 0);
 	struct link_message m;
 
-	(void)state;
 	assert_true(route(a, &routes, user, EVENT("received", "chat"), &m));
 	assert_false(route(a, &routes, user, EVENT("sent", "chat"), &m));
 	mk_arena_free(&a);
 }
 
 /* The server may answer in any order; an answer for several messages leaves earlier answers as they are. */
-static void test_confirms(void **state)
+static void test_confirms(void **)
 {
 	struct link_message m[4] = { 0 };
 	bool is_answered[4] = { false };
 	struct confirmed c = { .first = 11, .message = m, .is_answered = is_answered, .n = 4 };
 
-	(void)state;
 	confirm(&c, 10, true, true);
 	assert_int_equal(c.answered, 0);
 	confirm(&c, 12, false, false);

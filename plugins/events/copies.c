@@ -219,22 +219,20 @@ static int remove_in_table(struct search *s)
 	return mk_store_code(domains.status);
 }
 
-static bool remove_for_system(struct mk_inst *giver, const void *fns, void *search)
+static bool remove_for_system(struct mk_inst *, const void *fns, void *search)
 {
 	struct search *s = search;
 
-	(void)giver;
 	s->table = ((const struct mk_events_to *)fns)->table;
 	if (remove_in_table(s) < 0)
 		s->result = -MK_EAGAIN;
 	return true;
 }
 
-static int remove_copies(struct mk_inst *i, struct mk_store *st, const struct mk_deletion *d, uint64_t *n)
+static int remove_copies(struct mk_inst *, struct mk_store *st, const struct mk_deletion *d, uint64_t *n)
 {
 	struct search s = { .st = st, .d = d, .after = INT64_MIN, .removed = n };
 
-	(void)i;
 	if (d->retraction != NULL && mk_deletion_is_of_room(d)) {
 		s.after = mk_uid_at(mk_uid_wall_ms(mk_retraction_target_uid(d->retraction)) - EARLY_MS);
 		s.author = d->retraction->author;
@@ -244,9 +242,8 @@ static int remove_copies(struct mk_inst *i, struct mk_store *st, const struct mk
 	return s.result;
 }
 
-static void step(struct mk_inst *i, struct mk_store *st)
+static void step(struct mk_inst *, struct mk_store *st)
 {
-	(void)i;
 	mk_copies_catch_up(st);
 }
 

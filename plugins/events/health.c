@@ -50,11 +50,10 @@ static bool still_fails(struct mk_inst *i, struct mk_check *c, struct backlogs *
 	return b->fault != NULL && b->last_turn >= began;
 }
 
-static void health(struct mk_inst *i, struct mk_check *c, struct mk_store *st)
+static void health(struct mk_inst *i, struct mk_check *c, struct mk_store *)
 {
 	struct backlogs *all = &((struct state *)mk_inst_data(i))->backlogs;
 
-	(void)st;
 	if (!mk_check_may_probe(c))
 		return;
 	pthread_mutex_lock(&all->lock);

@@ -97,10 +97,9 @@ static void request(const void *data, struct mk_arena *a, const struct mk_event 
 	q->headers = header;
 }
 
-static enum mk_event_state classify(struct mk_arena *a, const struct mk_http_client_response *res,
-	const char **reason)
+static enum mk_event_state classify(struct mk_arena *, const struct mk_http_client_response *res,
+	const char **)
 {
-	(void)a, (void)reason;
 	/* 400 is also a common answer to a wrong signature, timestamp or host name. */
 	if (res->status == 400)
 		return MK_EVENT_INVALID;

@@ -33,12 +33,11 @@ static bool count_event(struct state *s)
 		atomic_load(&s->queued_before) < BUSY;
 }
 
-static bool wait_for_table(struct mk_inst *giver, const void *fns, void *prompt)
+static bool wait_for_table(struct mk_inst *, const void *fns, void *prompt)
 {
 	const struct mk_table *t = ((const struct mk_events_to *)fns)->table;
 	struct prompt *p = prompt;
 
-	(void)giver;
 	p->is_written = mk_append_wait(p->store, t, mk_append_mark(t)) == MK_STORE_OK;
 	return p->is_written;
 }
@@ -80,17 +79,15 @@ void prompt_delivery(struct mk_inst *i, const struct mk_jid *who)
 	mk_job(i, wait_for_rows, tell_nodes, p);
 }
 
-static bool hurry(struct mk_inst *giver, const void *fns, void *arg)
+static bool hurry(struct mk_inst *giver, const void *, void *)
 {
-	(void)fns, (void)arg;
 	mk_cluster_every_hurry(giver);
 	return true;
 }
 
-static void on_written(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
-	struct mk_cluster_question *q)
+static void on_written(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *,
+	struct mk_cluster_question *)
 {
-	(void)e, (void)q;
 	mk_service_each(i, m->bytes, MK_EVENTS_TO, 1, hurry, NULL);
 }
 

@@ -336,20 +336,17 @@ static void tell_session(struct mk_inst *i, struct mk_session *s, void *data)
 		tell(i, s, data, asked->type[n]);
 }
 
-static void tell_all(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *bare, void *data)
+static void tell_all(struct mk_inst *i, struct mk_entity *, const struct mk_jid *, void *data)
 {
-	(void)e;
-	(void)bare;
 	mk_sessions_visit(i, tell_session, data, changes_free);
 }
 
-static int reload(struct mk_inst *i, const void *conf, struct mk_diag *d)
+static int reload(struct mk_inst *i, const void *conf, struct mk_diag *)
 {
 	const struct extdisco_conf *old = mk_inst_conf(i), *new = conf;
 	struct changes *x = compare(&old->services, &new->services);
 	struct mk_jid *any;
 
-	(void)d;
 	/* Sessions must be visited from a worker; any will do. */
 	if (x->n != 0 && mk_jid_parsez("extdisco", &any) == 0) {
 		mk_entity_post(i, any, tell_all, x, changes_free);
@@ -362,29 +359,22 @@ static int reload(struct mk_inst *i, const void *conf, struct mk_diag *d)
 
 /* ---- the plugin ------------------------------------------------------------------------------- */
 
-static int asked_pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_session *s,
+static int asked_pack(struct mk_inst *, const struct mk_entity *, const struct mk_session *,
 	const void *data, struct mk_pack *p)
 {
 	const struct asked *asked = data;
 
-	(void)i;
-	(void)e;
-	(void)s;
 	mk_pack_int(p, asked->n);
 	for (uint32_t n = 0; n < asked->n; n++)
 		mk_pack_str(p, mk_strz(asked->type[n]));
 	return 0;
 }
 
-static int asked_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *s, void *data,
-	struct mk_unpack *u, uint32_t version)
+static int asked_unpack(struct mk_inst *, struct mk_entity *, struct mk_session *, void *data,
+	struct mk_unpack *u, uint32_t)
 {
 	struct asked *asked = data;
 
-	(void)i;
-	(void)e;
-	(void)s;
-	(void)version;
 	for (uint32_t n = mk_unpack_count(u); n > 0 && mk_unpack_ok(u) && asked->n < TYPES; n--) {
 		struct mk_str type = mk_unpack_str(u);
 		if (type.p != NULL)

@@ -212,12 +212,11 @@ static void try_service(struct mk_check *c, const struct service *s, int64_t val
 	mk_probe_close(k.probe);
 }
 
-static void health(struct mk_inst *i, struct mk_check *c, struct mk_store *st)
+static void health(struct mk_inst *i, struct mk_check *c, struct mk_store *)
 {
 	const struct extdisco_conf *conf = mk_inst_conf(i);
 	bool has_turn = false;
 
-	(void)st;
 	for (uint32_t n = 0; n < conf->services.n; n++) {
 		const struct service *s = conf->services.v[n].values;
 

@@ -9,12 +9,11 @@
 
 #include "service.h"
 
-static void test_credentials(void **state)
+static void test_credentials(void **)
 {
 	struct mk_arena *a = mk_arena_new();
 	const char *username, *password;
 
-	(void)state;
 	/* printf 1433895918:juliet | openssl dgst -sha1 -hmac north -binary | base64 */
 	service_credentials(a, "north", "juliet", 1433895918, &username, &password);
 	assert_string_equal(username, "1433895918:juliet");
@@ -22,12 +21,11 @@ static void test_credentials(void **state)
 	mk_arena_free(&a);
 }
 
-static void test_which_are_the_same(void **state)
+static void test_which_are_the_same(void **)
 {
 	const struct service a = { .type = "turn", .host = "turn.example.org", .port = 3478, .transport = "udp" };
 	struct service b = a;
 
-	(void)state;
 	b.host = "TURN.example.org";
 	b.secret = "x";
 	assert_true(service_is_same(&a, &b));

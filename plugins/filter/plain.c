@@ -113,9 +113,8 @@ int plain_decision(struct mk_arena *a, struct mk_str answer, const char **text_o
 }
 
 /* The text in any language or markup, and whatever points into it. */
-static bool is_of_text(const struct mk_elem *child, void *arg)
+static bool is_of_text(const struct mk_elem *child, void *)
 {
-	(void)arg;
 	return mk_elem_is(child, "body", NULL) ||
 		mk_elem_is(child, "html", "http://jabber.org/protocol/xhtml-im") ||
 		mk_elem_is(child, "markup", "urn:xmpp:markup:0") ||

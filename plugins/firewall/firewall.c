@@ -192,21 +192,19 @@ static enum mk_verdict filter_inviter(struct mk_inst *i, struct mk_ev_stanza *ev
 }
 
 /* The rules count and log what they match, so they run only once, in the job. */
-static int knows_adder(struct mk_inst *i, const struct mk_room_addition *a)
+static int knows_adder(struct mk_inst *i, const struct mk_room_addition *)
 {
 	const struct firewall *f = mk_inst_data(i);
 
-	(void)a;
 	return f->directions == 0 ? 1 : -MK_EAGAIN;
 }
 
-static int check_adder(struct mk_inst *i, struct mk_store *st, const struct mk_room_addition *a)
+static int check_adder(struct mk_inst *i, struct mk_store *, const struct mk_room_addition *a)
 {
 	struct firewall *f = mk_inst_data(i);
 	struct mk_stanza *invitation = mk_stanza_new(MK_MESSAGE, NULL, a->room, a->user);
 	bool passes;
 
-	(void)st;
 	mk_elem_add(mk_stanza_root(invitation), "x", MK_NS_ROOM_INVITATION);
 	pthread_rwlock_rdlock(&f->lock);
 	passes = judge_inviter(i, invitation, a->by, a->user) == NULL;
@@ -282,11 +280,10 @@ static enum mk_verdict to_remote(struct mk_inst *i, struct mk_ev_stanza *ev)
 
 /* ---- the command ------------------------------------------------------------------------ */
 
-static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *)
 {
 	struct firewall *f = mk_inst_data(i);
 
-	(void)st;
 	pthread_rwlock_rdlock(&f->lock);
 	for (const struct rule *r = f->rules->v; r < f->rules->v + f->rules->n; r++) {
 		mk_cmd_row(c);
@@ -326,12 +323,11 @@ static void inherit_counters(struct rule *r, const struct rules *old)
 		}
 }
 
-static int reload(struct mk_inst *i, const void *conf, struct mk_diag *d)
+static int reload(struct mk_inst *i, const void *conf, struct mk_diag *)
 {
 	struct firewall *f = mk_inst_data(i);
 	struct rules *old = f->rules, *rules = rules_compile(conf);
 
-	(void)d;
 	pthread_rwlock_wrlock(&f->lock);
 	for (uint32_t k = 0; k < rules->n; k++)
 		inherit_counters(&rules->v[k], old);

@@ -358,9 +358,8 @@ static bool light_service(struct rest *r)
 	return exists || fail(r, 404, "There is no service for MUC Light at this address");
 }
 
-static void on_said(struct mk_inst *i, const struct mk_cmd_told *told, void *data)
+static void on_said(struct mk_inst *, const struct mk_cmd_told *told, void *data)
 {
-	(void)i;
 	if (told == NULL)
 		fail(data, 503, "The server is stopping");
 	else if (told->code == NULL)

@@ -137,13 +137,12 @@ static const char *condition(const struct mk_elem *answer)
 	return e != NULL ? mk_elem_name(e) : NULL;
 }
 
-static void on_reply(struct mk_inst *i, const struct mk_cluster_reply *reply, size_t n, void *data)
+static void on_reply(struct mk_inst *, const struct mk_cluster_reply *reply, size_t n, void *data)
 {
 	struct run *x = data;
 	struct told *t = run_told(x);
 	struct mk_elem *answer;
 
-	(void)i;
 	if (reply == NULL) {
 		run_done(x, true);
 		return;

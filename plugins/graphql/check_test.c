@@ -38,14 +38,13 @@
 static struct mk_arena *arena;
 static struct schema dogs, admin, user;
 
-static int set_up(void **state)
+static int set_up(void **)
 {
 	const struct mk_str own[] = { mk_strz(schema_language), MK_STR(DOGS) },
 		admins[] = { mk_strz(schema_language), mk_strz(schema_types), mk_strz(schema_admin) },
 		users[] = { mk_strz(schema_language), mk_strz(schema_types), mk_strz(schema_user) };
 	struct gql_error e = { 0 };
 
-	(void)state;
 	arena = mk_arena_new();
 	if (schema_read(arena, own, 2, &dogs, &e) < 0 || schema_read(arena, admins, 3, &admin, &e) < 0 ||
 	    schema_read(arena, users, 3, &user, &e) < 0)
@@ -53,9 +52,8 @@ static int set_up(void **state)
 	return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-	(void)state;
 	mk_arena_free(&arena);
 	return 0;
 }
@@ -98,7 +96,7 @@ static void expect(const struct schema *s, const char *text, const char *name, c
 #define ARGUMENTS(fragment) "{ arguments { ...f } } fragment f on Arguments { " fragment " }"
 #define TRAINED " fragment t on Dog { isHouseTrained(atOtherHomes: $atOtherHomes) }"
 
-static void test_the_examples_of_the_specification(void **state)
+static void test_the_examples_of_the_specification(void **)
 {
 	static const struct { const char *code, *text, *name; } rows[] = {
 		/* 5.1 and 5.2 */
@@ -216,12 +214,11 @@ static void test_the_examples_of_the_specification(void **state)
 		{ "", "query q($a: Boolean) { dog { isHouseTrained } }", NULL },
 	};
 
-	(void)state;
 	for (size_t k = 0; k < sizeof rows / sizeof *rows; k++)
 		expect(&dogs, rows[k].text, rows[k].name, NULL, rows[k].code);
 }
 
-static void test_variables(void **state)
+static void test_variables(void **)
 {
 	static const struct { const char *code, *type, *json; } rows[] = {
 		{ "", "[Boolean!]", "{\"a\": [true, false]}" }, { "", "[Boolean!]", "{\"a\": true}" },
@@ -231,7 +228,6 @@ static void test_variables(void **state)
 		{ "missing_non_null_param", "[Boolean!]!", "{\"a\": null}" } };
 	struct mk_arena *a = mk_arena_new();
 
-	(void)state;
 	for (size_t k = 0; k < sizeof rows / sizeof *rows; k++)
 		expect(&dogs, mk_arena_printf(a, "query ($a: %s) { booleanList(booleanListArg: $a) }",
 			rows[k].type), NULL, rows[k].json, rows[k].code);
@@ -246,14 +242,13 @@ static void test_variables(void **state)
 		"{\"c\": {\"nam\": \"Fido\"}}", "excess_fields_in_object");
 }
 
-static void test_scalars(void **state)
+static void test_scalars(void **)
 {
 	static const struct { const char *code, *user; } rows[] = {
 		{ "", "\"Alice@example.org/x\"" }, { "input_coercion", "\"@\"" }, { "input_coercion", "\"example.org\"" },
 		{ "type_mismatch", "1" }, { "null_input", "null" } };
 	struct mk_arena *a = mk_arena_new();
 
-	(void)state;
 	for (size_t k = 0; k < sizeof rows / sizeof *rows; k++)
 		expect(&admin, mk_arena_printf(a, "{ account { checkUser(user: %s) { exist } } }", rows[k].user),
 			NULL, NULL, rows[k].code);
@@ -265,12 +260,11 @@ static void test_scalars(void **state)
 	expect(&admin, "mutation { stanza { sendStanza(stanza: \"<a b='c'/>\") { id } } }", NULL, NULL, "");
 }
 
-static void test_limits(void **state)
+static void test_limits(void **)
 {
 	static char text[4000] = "{";
 	size_t n = 1;
 
-	(void)state;
 	expect(&dogs, "{ dog { a: name b: name c: name d: name e: name f: name } }", NULL, NULL, "too_complex");
 	/* Each fragment has the one behind it twice, in two places: 2^20 fields. */
 	n = (size_t)snprintf(text, sizeof text, "{ human { ...f0 } }");
@@ -307,17 +301,16 @@ static size_t operations(const struct schema *s, bool *has_all)
 }
 
 /* 189 operations; each of the administrators' says for whom it is. */
-static void test_mongooseim_s_schemas(void **state)
+static void test_mongooseim_s_schemas(void **)
 {
 	bool has_all = true;
 
-	(void)state;
 	assert_int_equal(operations(&admin, &has_all), 133);
 	assert_int_equal(operations(&user, &has_all), 56);
 	assert_true(has_all);
 }
 
-static void test_what_is_chosen(void **state)
+static void test_what_is_chosen(void **)
 {
 	struct mk_arena *a = mk_arena_new();
 	struct request r = request(a, &dogs, "query ($no: Boolean = false) { dog { name @include(if: $no) ...f"
@@ -325,7 +318,6 @@ static void test_what_is_chosen(void **state)
 		"fragment f on Pet { name @skip(if: $no) }");
 	struct chosen *c;
 
-	(void)state;
 	assert_false(request_check(&r, NULL, NULL));           /* a dog is no cat */
 	r = request(a, &dogs, "query ($no: Boolean = false, $x: Boolean) { pet { name @include(if: $no) ...f"
 		" ... on Cat { meowVolume } ... on Dog { isHouseTrained(atOtherHomes: $no) barkVolume } } }"

@@ -46,12 +46,11 @@ static void on_answer(struct run *x, int status, struct mk_str body)
 	wake(w);
 }
 
-static void on_worker(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *bare, void *data)
+static void on_worker(struct mk_inst *i, struct mk_entity *, const struct mk_jid *, void *data)
 {
 	struct waiter *w = data;
 	struct run *x = mk_arena_alloc(w->arena, sizeof *x);
 
-	(void)e, (void)bare;
 	*x = (struct run){ .r.arena = w->arena, .r.schema = &table_admin, .inst = i, .is_known = true,
 		.asker = { .size = sizeof x->asker, .name = "graphql run" }, .may_change = true,
 		.is_trusted = true, .on_answer = on_answer, .caller = w };

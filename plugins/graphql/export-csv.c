@@ -74,20 +74,18 @@ static const char *status(struct mk_arena *a, const struct row *row, const char 
 	return s.n != 0 ? mk_arena_strndup(a, s.p, s.n) : "";
 }
 
-static const char *subscription(struct mk_arena *a, const struct row *row, const char *key)
+static const char *subscription(struct mk_arena *, const struct row *row, const char *key)
 {
 	static const char *const names[] = { "none", [MK_ROSTER_TO] = "to", [MK_ROSTER_FROM] = "from",
 		[MK_ROSTER_TO | MK_ROSTER_FROM] = "both" };
 
-	(void)a;
 	return names[number(row, key) & (MK_ROSTER_TO | MK_ROSTER_FROM)];
 }
 
-static const char *requests(struct mk_arena *a, const struct row *row, const char *key)
+static const char *requests(struct mk_arena *, const struct row *row, const char *key)
 {
 	static const char *const names[2][2] = { { "none", "in" }, { "out", "both" } };
 
-	(void)a;
 	return names[number(row, key) != 0][!json_is_null(mk_json_get(row->json, "pending_in"))];
 }
 

@@ -120,13 +120,12 @@ static void set_path(struct export *e, const char *path)
 	e->name = mk_arena_strdup(e->run->r.arena, name);
 }
 
-static void export_job(struct mk_inst *i, struct mk_store *st, void *data)
+static void export_job(struct mk_inst *i, struct mk_store *, void *data)
 {
 	struct export *e = data;
 	size_t n = strlen(e->name);
 	DIR *dir = opendir(e->folder);
 
-	(void)st;
 	e->has_run = true;
 	if (n != 0 && e->name[n - 1] == '/')
 		fail(e, "location_is_a_directory_error", "The path names a directory");
@@ -147,12 +146,11 @@ static void export_job(struct mk_inst *i, struct mk_store *st, void *data)
 			e->run->asker.name != NULL ? e->run->asker.name : "");
 }
 
-static void exported(struct mk_inst *i, void *data)
+static void exported(struct mk_inst *, void *data)
 {
 	const struct export *e = data;
 	struct told *t;
 
-	(void)i;
 	if (!e->has_run) {
 		run_done(e->run, true);
 		return;

@@ -48,22 +48,20 @@ static struct mk_json *low(struct mk_arena *a, const struct mk_json *v)
 }
 
 /* The first that is not null. */
-static struct mk_json *either(struct mk_arena *a, const struct mk_json *v)
+static struct mk_json *either(struct mk_arena *, const struct mk_json *v)
 {
 	size_t k = 0;
 
-	(void)a;
 	while (k + 1 < mk_json_count(v) && json_is_null(mk_json_at(v, k)))
 		k++;
 	return json_copy(mk_json_at(v, k));
 }
 
 /* [limit, index]: how many rows there have to be. */
-static struct mk_json *sum(struct mk_arena *a, const struct mk_json *v)
+static struct mk_json *sum(struct mk_arena *, const struct mk_json *v)
 {
 	int64_t n = mk_json_int(mk_json_at(v, 0), MOST) + mk_json_int(mk_json_at(v, 1), 0);
 
-	(void)a;
 	return mk_json_new_int(n < MOST ? n : MOST);
 }
 
@@ -77,9 +75,8 @@ static int64_t add_up(const struct mk_json *v)
 	return n;
 }
 
-static struct mk_json *total(struct mk_arena *a, const struct mk_json *v)
+static struct mk_json *total(struct mk_arena *, const struct mk_json *v)
 {
-	(void)a;
 	return mk_json_new_int(add_up(v));
 }
 
@@ -159,20 +156,18 @@ static struct mk_json *column(struct mk_arena *a, const struct mk_json *v)
 	return all;
 }
 /* One list of several, of which some may be null. */
-static struct mk_json *join(struct mk_arena *a, const struct mk_json *v)
+static struct mk_json *join(struct mk_arena *, const struct mk_json *v)
 {
 	struct mk_json *all = mk_json_array();
 
-	(void)a;
 	for (size_t k = 0; k < mk_json_count(v); k++)
 		for (size_t m = 0; m < mk_json_count(mk_json_at(v, k)); m++)
 			mk_json_put(all, NULL, json_copy(mk_json_at(mk_json_at(v, k), m)));
 	return all;
 }
 /* [2, rows] */
-static struct mk_json *nth(struct mk_arena *a, const struct mk_json *v)
+static struct mk_json *nth(struct mk_arena *, const struct mk_json *v)
 {
-	(void)a;
 	return json_copy(mk_json_at(mk_json_at(v, 1), (size_t)mk_json_int(mk_json_at(v, 0), 1) - 1));
 }
 
@@ -211,9 +206,8 @@ static struct mk_json *above(struct mk_arena *a, const struct mk_json *v)
 }
 
 /* 0 is none. */
-static struct mk_json *positive(struct mk_arena *a, const struct mk_json *v)
+static struct mk_json *positive(struct mk_arena *, const struct mk_json *v)
 {
-	(void)a;
 	return mk_json_int(v, 0) > 0 ? json_copy(v) : mk_json_new_null();
 }
 
@@ -262,18 +256,16 @@ static struct mk_json *age(struct mk_arena *a, const struct mk_json *v)
 		: mk_json_new_int((mk_wall_ms() - ms) / 1000);
 }
 
-static struct mk_json *count(struct mk_arena *a, const struct mk_json *v)
+static struct mk_json *count(struct mk_arena *, const struct mk_json *v)
 {
-	(void)a;
 	return mk_json_new_int((int64_t)mk_json_count(v));
 }
 
 /* A name that nobody has. */
-static struct mk_json *token(struct mk_arena *a, const struct mk_json *v)
+static struct mk_json *token(struct mk_arena *, const struct mk_json *v)
 {
 	char z[40];
 
-	(void)a;
 	if (mk_json_type_of(v) == MK_JSON_TEXT)
 		return json_copy(v);
 	mk_token(z, sizeof z, 16);
@@ -283,11 +275,10 @@ static struct mk_json *token(struct mk_arena *a, const struct mk_json *v)
 /* ---- conditions: true or null ------------------------------------------------------------ */
 
 /* [a, b]: none is null. */
-static struct mk_json *all_of(struct mk_arena *a, const struct mk_json *v)
+static struct mk_json *all_of(struct mk_arena *, const struct mk_json *v)
 {
 	size_t k = 0;
 
-	(void)a;
 	while (!json_is_null(mk_json_at(v, k)))
 		k++;
 	return json_flag(k == mk_json_count(v));
@@ -320,17 +311,15 @@ static struct mk_json *is_so(const struct mk_json *v, bool (*is)(const struct mk
 }
 
 /* An address of this server, also at one of its services. */
-static struct mk_json *here(struct mk_arena *a, const struct mk_json *v)
+static struct mk_json *here(struct mk_arena *, const struct mk_json *v)
 {
-	(void)a;
 	return is_so(v, mk_claim_is_here);
 }
 
 static bool has_old_users(const struct mk_jid *domain) { return mk_domain_workaround(domain, &wa_old_users); }
 
-static struct mk_json *with_old_users(struct mk_arena *a, const struct mk_json *v)
+static struct mk_json *with_old_users(struct mk_arena *, const struct mk_json *v)
 {
-	(void)a;
 	return is_so(v, has_old_users);
 }
 
@@ -417,22 +406,20 @@ static struct mk_json *element(struct mk_arena *a, const struct mk_json *v)
 }
 
 /* [n, most]; most may be null. */
-static struct mk_json *at_most(struct mk_arena *a, const struct mk_json *v)
+static struct mk_json *at_most(struct mk_arena *, const struct mk_json *v)
 {
 	int64_t n = mk_json_int(mk_json_at(v, 0), 0), most = mk_json_int(mk_json_at(v, 1), n);
 
-	(void)a;
 	return mk_json_new_int(n < most ? n : most);
 }
 
 /* [rows, index, limit] */
-static struct mk_json *page(struct mk_arena *a, const struct mk_json *v)
+static struct mk_json *page(struct mk_arena *, const struct mk_json *v)
 {
 	const struct mk_json *rows = mk_json_at(v, 0);
 	size_t k = (size_t)mk_json_int(mk_json_at(v, 1), 0);
 	struct mk_json *all = mk_json_array();
 
-	(void)a;
 	for (int64_t left = mk_json_int(mk_json_at(v, 2), INT64_MAX); k < mk_json_count(rows) && left > 0;
 	     left--)
 		mk_json_put(all, NULL, json_copy(mk_json_at(rows, k++)));

@@ -133,9 +133,8 @@ static void refused(const struct mk_http *h, struct mk_http_req *r, int status)
 	h->write(r, error_text(h->arena(r), &p, false));
 }
 
-static void write_job(struct mk_inst *i, struct mk_store *st, void *data)
+static void write_job(struct mk_inst *, struct mk_store *, void *data)
 {
-	(void)i, (void)st;
 	write_answer(data);
 }
 
@@ -149,11 +148,10 @@ static bool lacked_room(const struct run *x)
 	return x->first != NULL && x->first->part != NULL;
 }
 
-static void written(struct mk_inst *i, void *data)
+static void written(struct mk_inst *, void *data)
 {
 	struct run *x = data;
 
-	(void)i;
 	write_end(x);
 	if (x->answer.n != 0)
 		say(x, lacked_room(x) ? 503 : 200, x->answer);
@@ -462,9 +460,8 @@ static int start(struct mk_inst *i)
 	return r;
 }
 
-static void stop(struct mk_inst *i)
+static void stop(struct mk_inst *)
 {
-	(void)i;
 	watch_stop();
 	table_stop();
 	mk_rate_free(&introspections);

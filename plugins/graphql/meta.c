@@ -66,11 +66,10 @@ static struct mk_json *named_type(struct run *x, const char *name, struct chosen
 	return type(x, t, c);
 }
 
-static struct mk_json *value_member(struct run *x, const void *of, struct chosen *c)
+static struct mk_json *value_member(struct run *, const void *of, struct chosen *c)
 {
 	const struct gql_item *i = of;
 
-	(void)x;
 	if (is(c, "name"))
 		return text(i->name);
 	if (is(c, "description"))

@@ -18,16 +18,14 @@
 
 static struct mk_arena *arena;
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-	(void)state;
 	arena = mk_arena_new();
 	return table_start(NULL);
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-	(void)state;
 	table_stop();
 	mk_arena_free(&arena);
 	return 0;
@@ -244,12 +242,11 @@ static unsigned check_group(const struct schema *s, enum gql_defined kind, const
 }
 
 /* The arguments of subscriptions are used by events.c and traffic.c. */
-static void test_every_argument_is_used(void **state)
+static void test_every_argument_is_used(void **)
 {
 	const struct schema *const schemas[] = { &table_admin, &table_user };
 	unsigned n = 0, checked = 0;
 
-	(void)state;
 	for (size_t k = 0; k < 2; k++)
 		for (enum gql_defined kind = GQL_QUERY; kind <= GQL_MUTATION; kind++)
 			for (const struct gql_item *g = schemas[k]->root[kind]->items; g != NULL; g = g->next)
@@ -258,7 +255,7 @@ static void test_every_argument_is_used(void **state)
 	assert_true(checked > 300);
 }
 
-static void test_what_counts_as_used(void **state)
+static void test_what_counts_as_used(void **)
 {
 	static const struct { const char *steps, *unused; } cases[] = {
 		{ "@run(command: \"c\", args: {a: $user__jid, b: $user__name, c: {_json: $user__groups}})", NULL },
@@ -273,7 +270,6 @@ static void test_what_counts_as_used(void **state)
 		"subscribeToAll")->args;
 	struct gql_error e;
 
-	(void)state;
 	for (size_t k = 0; k < sizeof cases / sizeof *cases; k++) {
 		const struct gql_definition *d = gql_parse(arena, mk_strz(mk_arena_printf(arena, "{ f %s }",
 			cases[k].steps)), &(struct gql_limits){ 30, 1000 }, &e);

@@ -73,13 +73,12 @@ static void look_for_files(struct mk_inst *i, struct mk_store *st, void *data)
 			v->is_installed = false;
 }
 
-static void send_page(struct mk_inst *i, void *data)
+static void send_page(struct mk_inst *, void *data)
 {
 	const struct visit *v = data;
 	const struct mk_http *h = v->x->http;
 	struct mk_http_req *r = v->x->req;
 
-	(void)i;
 	if (!v->is_installed) {
 		run_refuse(v->x, 400, "no_query_supplied",
 			"The request needs a string named query, and GraphiQL is not installed");

@@ -27,7 +27,7 @@ static struct gql_definition *parse(struct mk_arena *a, const char *z, struct gq
 }
 
 /* Values come back as they were meant (2.9). */
-static void test_values(void **state)
+static void test_values(void **)
 {
 	static const struct { const char *in, *out; } rows[] = {
 		{ "1", "1" }, { "-0", "-0" }, { "1.5e+3", "1.5e+3" }, { "true", "true" }, { "null", "null" },
@@ -46,7 +46,6 @@ static void test_values(void **state)
 		{ "\"\x01\"", NULL }, { "\"\"\"a\"\"", NULL }, { "[1", NULL }, { "{a 1}", NULL }, { "{1: 2}", NULL },
 		{ "\"\\", NULL }, { "%", NULL }, { "\"\xFF\"", NULL } };
 
-	(void)state;
 	for (size_t k = 0; k < sizeof rows / sizeof *rows; k++) {
 		struct mk_arena *a = mk_arena_new();
 		struct gql_error e = { 0 };
@@ -60,7 +59,7 @@ static void test_values(void **state)
 	}
 }
 
-static void test_an_operation(void **state)
+static void test_an_operation(void **)
 {
 	struct mk_arena *a = mk_arena_new();
 	struct gql_error e = { 0 };
@@ -71,7 +70,6 @@ static void test_an_operation(void **state)
 		"}\nfragment F on T { query, on: fragment }\n", &e);
 	const struct gql_selection *s;
 
-	(void)state;
 	assert_non_null(d);
 	assert_string_equal(d->name, "Q");
 	assert_string_equal(gql_type_text(a, d->items->type), "[JID!]!");
@@ -95,7 +93,7 @@ static void test_an_operation(void **state)
 	mk_arena_free(&a);
 }
 
-static void test_definitions_of_types(void **state)
+static void test_definitions_of_types(void **)
 {
 	struct mk_arena *a = mk_arena_new();
 	struct gql_error e = { 0 };
@@ -104,7 +102,6 @@ static void test_definitions_of_types(void **state)
 		"union U = | A | B enum E { X Y } input I { a: Int! = 2 } scalar S @d(a: 1)\n"
 		"directive @d(a: Int) repeatable on OBJECT | SCALAR extend type Q { g: Int }", &e);
 
-	(void)state;
 	assert_non_null(d);
 	assert_string_equal(d->description, "what");
 	d = d->next;
@@ -120,7 +117,7 @@ static void test_definitions_of_types(void **state)
 	mk_arena_free(&a);
 }
 
-static void test_errors_tell_where(void **state)
+static void test_errors_tell_where(void **)
 {
 	static const struct { const char *in; uint32_t line; const char *why; } rows[] = {
 		{ "", 1, "syntax error before: " }, { "{", 1, "syntax error before: " },
@@ -135,7 +132,6 @@ static void test_errors_tell_where(void **state)
 	struct gql_error e = { 0 };
 	char many[500] = "{";
 
-	(void)state;
 	for (size_t k = 0; k < sizeof rows / sizeof *rows; k++) {
 		assert_null(parse(a, rows[k].in, &e));
 		assert_string_equal(e.why, rows[k].why);
@@ -151,13 +147,12 @@ static void test_errors_tell_where(void **state)
 }
 
 /* Any words in any order: it ends, and what was taken is written and taken again as the same. */
-static void test_any_words(void **state)
+static void test_any_words(void **)
 {
 	static const char *const words[] = { "{", "}", "{", "}", "(", ")", "[", "]", ":", "=", "!", "$a", "@b",
 		"...", "on", "a", "b", "query", "fragment", "1", "\"x\"", "true", "a", "b", "type", "a: 1", "|" };
 	uint32_t seed = 2021, taken = 0;
 
-	(void)state;
 	for (int k = 0; k < 20000; k++) {
 		struct mk_arena *a = mk_arena_new();
 		struct gql_error e = { 0 };

@@ -66,13 +66,12 @@ static bool is_implied(const struct setting *s, const struct mk_json *rows, bool
 	return strcmp(s->name, "publicList") == 0 || strcmp(s->name, "allowQueryUsers") == 0;
 }
 
-struct mk_json *room_config(struct mk_arena *a, const struct mk_json *v)
+struct mk_json *room_config(struct mk_arena *, const struct mk_json *v)
 {
 	const struct mk_json *rows = mk_json_at(v, 0);
 	bool is_public = mk_streq(field_value(rows, ROOM("publicroom")), "1"), implied;
 	struct mk_json *o = mk_json_object();
 
-	(void)a;
 	for (const struct setting *s = settings; s < settings + SETTINGS; s++) {
 		const char *value = field_value(rows, s->var);
 
@@ -87,14 +86,13 @@ struct mk_json *room_config(struct mk_arena *a, const struct mk_json *v)
 	return o;
 }
 
-struct mk_json *room_fields(struct mk_arena *a, const struct mk_json *v)
+struct mk_json *room_fields(struct mk_arena *, const struct mk_json *v)
 {
 	const struct mk_json *config = mk_json_at(v, 0), *rows = mk_json_at(v, 1);
 	bool was_public = mk_streq(field_value(rows, ROOM("publicroom")), "1"), implied;
 	bool is_public = mk_json_bool(mk_json_get(config, "public"), was_public);
 	struct mk_json *o = mk_json_object();
 
-	(void)a;
 	for (const struct setting *s = settings; s < settings + SETTINGS; s++) {
 		const struct mk_json *wish = mk_json_get(config, s->name);
 
@@ -144,13 +142,12 @@ static const struct mk_json *next_of(const struct mk_json *rows, size_t *at, con
 		? mk_json_at(rows, (*at)++) : NULL;
 }
 
-struct mk_json *room_visible(struct mk_arena *a, const struct mk_json *v)
+struct mk_json *room_visible(struct mk_arena *, const struct mk_json *v)
 {
 	const struct mk_json *rooms = mk_json_at(v, 0);
 	struct mk_json *all = mk_json_array();
 	size_t at = 0;
 
-	(void)a;
 	for (size_t k = 0; k < mk_json_count(rooms); k++) {
 		const struct mk_json *room = mk_json_at(rooms, k);
 
@@ -174,13 +171,12 @@ static struct mk_json *local_part(const struct mk_json *room)
 	return room != NULL ? mk_json_new_text((struct mk_str){ z, strcspn(z, "@") }) : mk_json_new_null();
 }
 
-struct mk_json *room_list(struct mk_arena *a, const struct mk_json *v)
+struct mk_json *room_list(struct mk_arena *, const struct mk_json *v)
 {
 	const struct mk_json *page = mk_json_at(v, 0);
 	struct mk_json *o = mk_json_object(), *rooms = mk_json_array();
 	size_t n = mk_json_count(page), at = 0;
 
-	(void)a;
 	for (size_t k = 0; k < n; k++) {
 		const struct mk_json *room = mk_json_at(page, k), *name = mk_json_get(room, "name");
 		struct mk_json *one = mk_json_object();
@@ -228,11 +224,10 @@ static struct mk_json *object_of(const struct mk_json *rows, const char *key)
 	return o;
 }
 
-struct mk_json *light_fields(struct mk_arena *a, const struct mk_json *v)
+struct mk_json *light_fields(struct mk_arena *, const struct mk_json *v)
 {
 	struct mk_json *o = object_of(mk_json_at(v, 2), "key");
 
-	(void)a;
 	if (!json_is_null(mk_json_at(v, 0)))
 		mk_json_put(o, "roomname", json_copy(mk_json_at(v, 0)));
 	if (!json_is_null(mk_json_at(v, 1)))
@@ -240,9 +235,8 @@ struct mk_json *light_fields(struct mk_arena *a, const struct mk_json *v)
 	return o;
 }
 
-struct mk_json *light_config(struct mk_arena *a, const struct mk_json *v)
+struct mk_json *light_config(struct mk_arena *, const struct mk_json *v)
 {
-	(void)a;
 	return object_of(v, "field");
 }
 
@@ -264,11 +258,10 @@ struct mk_json *light_xml(struct mk_arena *a, const struct mk_json *v)
 	return w.is_bad ? mk_json_new_null() : json_of_children(a, w.parent);
 }
 
-static bool note_key(void *arg, const char *key, const struct mk_json *value)
+static bool note_key(void *arg, const char *key, const struct mk_json *)
 {
 	const char ***next = arg;
 
-	(void)value;
 	*(*next)++ = key;
 	return true;
 }
@@ -306,13 +299,12 @@ struct mk_json *light_page(struct mk_arena *a, const struct mk_json *v)
 	return o;
 }
 
-struct mk_json *light_list(struct mk_arena *a, const struct mk_json *v)
+struct mk_json *light_list(struct mk_arena *, const struct mk_json *v)
 {
 	const struct mk_json *rooms = mk_json_at(v, 0);
 	struct mk_json *all = mk_json_array();
 	size_t at = 0;
 
-	(void)a;
 	for (size_t k = 0; k < mk_json_count(rooms); k++) {
 		const struct mk_json *room = mk_json_at(rooms, k);
 		const struct mk_json *info = next_of(mk_json_at(v, 1), &at, json_text_at(room, "room"));

@@ -349,13 +349,12 @@ bool run_tolerates(struct run *x, const char *code)
 	return code != NULL && mk_streq(code, text_of(x, "tolerates"));
 }
 
-static void on_told(struct mk_inst *i, const struct mk_cmd_told *told, void *data)
+static void on_told(struct mk_inst *, const struct mk_cmd_told *told, void *data)
 {
 	struct run *x = data;
 	struct mk_arena *a = x->r.arena;
 	struct told *t;
 
-	(void)i;
 	if (told == NULL) {
 		run_done(x, true);
 		return;
@@ -407,12 +406,11 @@ static void ask_command(struct run *x)
 		on_told, x);
 }
 
-static void on_account(struct mk_inst *i, const struct mk_cmd_told *told, void *data)
+static void on_account(struct mk_inst *, const struct mk_cmd_told *told, void *data)
 {
 	struct run *x = data;
 	struct told *t;
 
-	(void)i;
 	if (told == NULL) {
 		run_done(x, true);
 		return;
@@ -509,20 +507,18 @@ static bool step(struct run *x)
 	return false;
 }
 
-static void write_job(struct mk_inst *i, struct mk_store *st, void *data)
+static void write_job(struct mk_inst *, struct mk_store *, void *data)
 {
 	struct run *x = data;
 
-	(void)i, (void)st;
 	write_finished(x);
 	x->is_written = true;
 }
 
-static void written(struct mk_inst *i, void *data)
+static void written(struct mk_inst *, void *data)
 {
 	struct run *x = data;
 
-	(void)i;
 	if (x->is_written)
 		run_on(x);
 	else

@@ -63,12 +63,11 @@ static void finish(struct watcher *w)
 
 struct passage { uint64_t number; int64_t time; bool is_in; char *jid, *stanza; };
 
-static struct mk_json *value(struct mk_arena *a, const char *name, const void *about)
+static struct mk_json *value(struct mk_arena *, const char *name, const void *about)
 {
 	const struct passage *s = about;
 	char time[32];
 
-	(void)a;
 	if (strcmp(name, "jid") == 0)
 		return mk_json_new_text(mk_strz(s->jid));
 	if (strcmp(name, "dir") == 0)
@@ -82,12 +81,11 @@ static struct mk_json *value(struct mk_arena *a, const char *name, const void *a
 	return strcmp(name, "pid") == 0 ? mk_json_new_null() : mk_json_new_text(MK_STR("TraceMap"));
 }
 
-static void tell(struct mk_inst *i, void *data)
+static void tell(struct mk_inst *, void *data)
 {
 	struct passage *s = data;
 	struct watcher *w = find(s->number, NULL);
 
-	(void)i;
 	if (w != NULL) {
 		atomic_fetch_sub(&w->ahead, 1);
 		if (!w->is_full)
@@ -101,9 +99,8 @@ static void tell(struct mk_inst *i, void *data)
 	mk_free(s);
 }
 
-static bool wants(struct mk_inst *i, const struct mk_stanza *s)
+static bool wants(struct mk_inst *, const struct mk_stanza *)
 {
-	(void)i, (void)s;
 	return atomic_load_explicit(&watchers_n, memory_order_relaxed) != 0;
 }
 

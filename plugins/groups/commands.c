@@ -31,11 +31,10 @@ static int over_limit(struct mk_cmd *c, const char *setting, int64_t limit)
 }
 
 /* Reads storage first, because the previous command may have run on another node. */
-static int find(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, struct group *out)
+static int find(struct mk_inst *, struct mk_cmd *c, struct mk_store *st, struct group *out)
 {
 	int r = group_name_is_valid(id_of(c).name) ? group_refresh(st, id_of(c)) : -MK_ENOENT;
 
-	(void)i;
 	if (r >= 0 && !index_get(mk_store_arena(st), id_of(c), true, out))
 		r = -MK_ENOENT;
 	finish(c, r);
@@ -132,12 +131,11 @@ static int run_retitle(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	return r == -MK_EINVAL ? mk_cmd_fail(c, r, GROUP_NAME_RULE) : finish(c, r);
 }
 
-static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+static int run_list(struct mk_inst *, struct mk_cmd *c, struct mk_store *st)
 {
 	const struct mk_jid *member = mk_cmd_arg_jid(c, "member");
 	struct groups all = index_list(mk_store_arena(st), mk_jid_domain(mk_cmd_arg_jid(c, "domain")));
 
-	(void)i;
 	for (uint32_t k = 0; k < all.n; k++) {
 		if (member != NULL && !index_has_member(all.v[k].id, mk_jid_bare(member)))
 			continue;

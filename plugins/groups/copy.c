@@ -94,12 +94,11 @@ static bool put_address(void *writing, const char *address, const struct mk_json
 	return r >= 0;
 }
 
-static bool delete_address(void *writing, const char *address, const struct mk_json *time)
+static bool delete_address(void *writing, const char *address, const struct mk_json *)
 {
 	struct writing *w = writing;
 	const struct mk_value key[] = { mk_text(w->id.domain), mk_textz(w->id.name), mk_textz(address) };
 
-	(void)time;
 	if (mk_json_get(w->theirs, address) == NULL)
 		w->result = mk_store_failure(mk_delete(w->st, w->table, key));
 	return w->result == 0;

@@ -62,13 +62,12 @@ static void end_chain(void *round)
 
 static mk_post_fn renew_all, renew_changed;
 
-static void renew_next(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *previous, void *round)
+static void renew_next(struct mk_inst *i, struct mk_entity *, const struct mk_jid *, void *round)
 {
 	struct round *r = round;
 	struct mk_jid *user = NULL;
 	uint32_t k = r->next++;
 
-	(void)e, (void)previous;
 	while (k < r->n && mk_jid_parsez(user_at(r, k), &user) < 0)
 		k = r->next++;
 	if (k == r->n) {
@@ -108,12 +107,11 @@ static void renew_changed(struct mk_inst *i, struct mk_entity *e, const struct m
 	renew(i, (struct renewing){ e, &r->changed.accounts }, user, r);
 }
 
-static void push(struct mk_inst *i, void *data)
+static void push(struct mk_inst *i, void *)
 {
 	struct mk_arena *a = mk_arena_new();
 	struct round *r = mk_arena_alloc(a, sizeof *r);
 
-	(void)data;
 	r->arena = a;
 	r->changed = index_take_changed(a);
 	r->n = r->changed.accounts.n + r->changed.others.n;
@@ -122,10 +120,9 @@ static void push(struct mk_inst *i, void *data)
 		renew_next(i, NULL, NULL, r);
 }
 
-static void on_push_message(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
-	struct mk_cluster_question *q)
+static void on_push_message(struct mk_inst *i, const struct mk_cluster_msg *, struct mk_entity *,
+	struct mk_cluster_question *)
 {
-	(void)m, (void)e, (void)q;
 	mk_timer_start(i, PUSH_DELAY_MS, push, NULL);
 }
 
@@ -146,15 +143,13 @@ static int worker_start(struct mk_inst *i)
 	return 0;
 }
 
-static bool wants(struct mk_inst *i)
+static bool wants(struct mk_inst *)
 {
-	(void)i;
 	return true;
 }
 
-static bool covers(struct mk_inst *i, const struct mk_jid *user)
+static bool covers(struct mk_inst *, const struct mk_jid *user)
 {
-	(void)i;
 	return index_is_member_of_any(user);
 }
 
@@ -234,11 +229,10 @@ static void login_work(struct mk_inst *i, struct mk_store *st, void *user)
 	rooms_update(i, st, user);
 }
 
-static void login_done(struct mk_inst *i, void *data)
+static void login_done(struct mk_inst *, void *data)
 {
 	struct mk_jid *user = data;
 
-	(void)i;
 	mk_entity_release(mk_entity_find(user));
 	mk_jid_unref(&user);
 }
@@ -259,28 +253,25 @@ static void on_login(struct mk_inst *i, const struct mk_ev_session *ev)
 
 /* ---- svc:groups/1 ---------------------------------------------------------------------------- */
 
-static int64_t service_created(struct mk_inst *i, struct mk_str domain, const char *group)
+static int64_t service_created(struct mk_inst *, struct mk_str domain, const char *group)
 {
 	struct mk_arena *a = mk_arena_new();
 	struct group g = { .created = 0 };
 
-	(void)i;
 	index_get(a, (struct group_id){ domain, group }, false, &g);
 	mk_arena_free(&a);
 	return g.created;
 }
 
-static void added_done(struct mk_inst *i, void *data)
+static void added_done(struct mk_inst *, void *data)
 {
 	struct mk_jid *user = data;
 
-	(void)i;
 	mk_jid_unref(&user);
 }
 
-static void on_added(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *user, void *data)
+static void on_added(struct mk_inst *i, struct mk_entity *, const struct mk_jid *user, void *)
 {
-	(void)e, (void)data;
 	mk_job(i, login_work, added_done, mk_jid_ref(user));
 }
 
@@ -299,9 +290,8 @@ static int service_add(struct mk_inst *i, struct mk_store *st, const char *group
 
 /* ---- the plugin ------------------------------------------------------------------------------ */
 
-static void requirements(struct mk_requirements *r, const void *conf)
+static void requirements(struct mk_requirements *r, const void *)
 {
-	(void)conf;
 	mk_require_plugin(r, "roster", "the members of a group do not see each other");
 }
 
@@ -349,9 +339,8 @@ static int start(struct mk_inst *i)
 
 static void stop(struct mk_inst *i) { atomic_compare_exchange_strong(&pusher, &i, NULL); }
 
-static void unload(struct mk_module *m)
+static void unload(struct mk_module *)
 {
-	(void)m;
 	index_clear();
 }
 

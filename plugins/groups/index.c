@@ -211,12 +211,11 @@ bool index_is_member_of_any(const struct mk_jid *user)
 }
 
 /* The roster merges the items of a contact who is in several of the user's groups. */
-int index_contacts(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+int index_contacts(struct mk_inst *, struct mk_store *, const struct mk_jid *user,
 	const struct mk_jid *contact, void (*fn)(const struct mk_roster_item *item, void *arg), void *arg)
 {
 	const struct mk_map *groups;
 
-	(void)i, (void)st;
 	if (group_count == 0)
 		return 0;
 	pthread_rwlock_rdlock(&lock);

@@ -32,14 +32,13 @@ static int set(struct mk_inst *i, struct mk_store *st, struct group_id id, const
 	return (is_room(member) ? group_set_room : group_set_member)(i, st, id, mk_jid_full(member), is_in);
 }
 
-static int write_groups(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+static int write_groups(struct mk_inst *, struct mk_store *st, const struct mk_jid *user,
 	struct mk_portable *p)
 {
 	struct groups all = is_room(user) ? index_list(mk_store_arena(st), mk_claim_domain(user))
 		: index_list_for(mk_store_arena(st), user);
 	struct mk_elem *list = mk_elem_new(mk_store_arena(st), "groups", MK_NS_PORTABLE_GROUPS);
 
-	(void)i;
 	for (uint32_t k = 0; k < all.n; k++) {
 		struct mk_elem *e;
 

@@ -379,13 +379,12 @@ static void on_room_described(struct mk_inst *i, const struct mk_jid *room)
 
 /* ---- the records move with an account, so that she still loses the rooms when she leaves ----- */
 
-static int export_records(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+static int export_records(struct mk_inst *, struct mk_store *st, const struct mk_jid *user,
 	struct mk_portable *p)
 {
 	const struct mk_value owner[] = { mk_text(mk_jid_domain(user)), mk_text(mk_jid_local(user)) };
 	struct mk_cursor c = { .table = &given_table, .partition = owner };
 
-	(void)i;
 	MK_EACH_ROW(row, st, &c) {
 		struct mk_elem *e = mk_elem_new(mk_store_arena(st), "given", MK_NS_PORTABLE_GROUPS);
 
@@ -398,13 +397,12 @@ static int export_records(struct mk_inst *i, struct mk_store *st, const struct m
 	return mk_store_code(c.status);
 }
 
-static int import_record(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+static int import_record(struct mk_inst *, struct mk_store *st, const struct mk_jid *user,
 	const struct mk_elem *e, struct mk_portable *p)
 {
 	struct mk_jid *room = NULL;
 	int64_t what;
 
-	(void)i;
 	if (mk_parse_int(mk_strz(mk_elem_attr(e, "id")), GIVEN_COMPLETE, GIVEN_PASSWORD, &what) < 0 ||
 	    mk_jid_parse(mk_strz(mk_elem_attr(e, "jid")), &room) < 0)
 		return -MK_EINVAL;

@@ -83,14 +83,13 @@ static bool is_of_type(const struct mk_json *info, const char *type)
 
 /* ---- GET ------------------------------------------------------------------------------ */
 
-static void on_info(struct mk_inst *i, const struct mk_cmd_told *told, void *data)
+static void on_info(struct mk_inst *, const struct mk_cmd_told *told, void *data)
 {
 	const struct work *w = data;
 	const struct mk_json *info;
 	struct mk_json *answer, *o;
 	bool enabled;
 
-	(void)i;
 	if (!is_done(w, told))
 		return;
 	info = info_of(told, &answer);
@@ -111,13 +110,12 @@ static void on_info(struct mk_inst *i, const struct mk_cmd_told *told, void *dat
 /* ---- PUT ------------------------------------------------------------------------------ */
 
 /* The domain exists already, which is fine if it has the same host type. */
-static void on_same(struct mk_inst *i, const struct mk_cmd_told *told, void *data)
+static void on_same(struct mk_inst *, const struct mk_cmd_told *told, void *data)
 {
 	const struct work *w = data;
 	const struct mk_json *info;
 	struct mk_json *answer;
 
-	(void)i;
 	if (!is_done(w, told))
 		return;
 	info = info_of(told, &answer);
@@ -144,13 +142,12 @@ static void on_added(struct mk_inst *i, const struct mk_cmd_told *told, void *da
 
 /* ---- PATCH, DELETE -------------------------------------------------------------------- */
 
-static void on_changed(struct mk_inst *i, const struct mk_cmd_told *told, void *data)
+static void on_changed(struct mk_inst *, const struct mk_cmd_told *told, void *data)
 {
 	const struct work *w = data;
 	const struct mk_cmd_asker *asker = w->c.http->asker(w->c.r);
 	bool is_refused = told != NULL && told->code != NULL && strcmp(told->code, "not-allowed") == 0;
 
-	(void)i;
 	/* A caller with full rights is refused only if the domain is static. */
 	if (is_refused && asker->domain == NULL && asker->account == NULL && !asker->only_reads &&
 	    asker->commands == NULL)
@@ -159,17 +156,15 @@ static void on_changed(struct mk_inst *i, const struct mk_cmd_told *told, void *
 		say(w, w->success, NULL);
 }
 
-static void on_type(struct mk_inst *i, const struct mk_cmd_told *told, void *data)
+static void on_type(struct mk_inst *, const struct mk_cmd_told *told, void *data)
 {
-	(void)i;
 	say(data, 403, told != NULL && told->code != NULL ? "There is no such host type"
 		: "The domain has another host type");
 }
 
 /* MongooseIM reports an unknown host type before an unknown domain. */
-static void on_type_of_missing(struct mk_inst *i, const struct mk_cmd_told *told, void *data)
+static void on_type_of_missing(struct mk_inst *, const struct mk_cmd_told *told, void *data)
 {
-	(void)i;
 	if (told != NULL && mk_streq(told->code, "not-found"))
 		say(data, 403, "There is no such host type");
 	else

@@ -174,9 +174,8 @@ static int start(struct mk_inst *i)
 	return mk_service_offer(i, "http-routes", 1, s->accounts ? &more_routes : &routes);
 }
 
-static void stop(struct mk_inst *i)
+static void stop(struct mk_inst *)
 {
-	(void)i;
 	table_forget();
 }
 

@@ -43,9 +43,8 @@ static void log_out(const struct mk_http *h, struct mk_http_req *r, struct mk_st
 		h->status(r, 204);
 }
 
-void on_login(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r, struct mk_store *st)
+void on_login(struct mk_inst *, const struct mk_http *h, struct mk_http_req *r, struct mk_store *st)
 {
-	(void)i;
 	h->set(r, "Cache-Control", "no-store");
 	if (h->method(r) == MK_HTTP_POST)
 		log_in(h, r, st);

@@ -359,9 +359,8 @@ static void answer_rows(struct mk_inst *i, const struct rest *x, const struct mk
 	api_answer(c, 200, API_JSON, tail);
 }
 
-static bool take_first(void *arg, const char *key, const struct mk_json *value)
+static bool take_first(void *arg, const char *, const struct mk_json *value)
 {
-	(void)key;
 	*(const struct mk_json **)arg = value;
 	return false;
 }

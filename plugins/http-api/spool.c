@@ -15,26 +15,23 @@ struct sending {
 	bool is_reading, is_lost;
 };
 
-static void read_job(struct mk_inst *i, struct mk_store *st, void *data)
+static void read_job(struct mk_inst *, struct mk_store *, void *data)
 {
 	struct sending *s = data;
 
-	(void)i, (void)st;
 	s->n = mk_cmd_spool_read(s->spool, s->piece, API_PIECE);
 }
 
-static void free_job(struct mk_inst *i, struct mk_store *st, void *data)
+static void free_job(struct mk_inst *, struct mk_store *, void *data)
 {
-	(void)i, (void)st;
 	mk_cmd_spool_free(&((struct sending *)data)->spool);
 }
 
 /* If less was sent than announced, the http plugin closes the connection. */
-static void freed(struct mk_inst *i, void *data)
+static void freed(struct mk_inst *, void *data)
 {
 	struct sending *s = data;
 
-	(void)i;
 	mk_cmd_spool_free(&s->spool);
 	s->c.http->answer(s->c.r);
 }

@@ -12,7 +12,7 @@
 
 #include "address.h"
 
-static void test_public_addresses(void **state)
+static void test_public_addresses(void **)
 {
 	static const struct { const char *text; bool is; } rows[] = {
 		{ "1.1.1.1", true }, { "127.0.0.1", false }, { "10.1.2.3", false }, { "172.31.0.1", false },
@@ -23,7 +23,6 @@ static void test_public_addresses(void **state)
 		{ "2002:7f00:1::", false }, { "2001:db8::1", false }, { "ff02::1", false },
 	};
 
-	(void)state;
 	for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
 		struct sockaddr_in6 six = { .sin6_family = AF_INET6 };
 		struct sockaddr_in four = { .sin_family = AF_INET };

@@ -44,12 +44,11 @@ static struct request *call_new(struct mk_inst *i, const struct mk_http_client_r
 	return r;
 }
 
-static void call_start(struct mk_inst *i, struct mk_async *async, void *data)
+static void call_start(struct mk_inst *, struct mk_async *async, void *data)
 {
 	struct request *r = data;
 	struct call *c = r->data;
 
-	(void)i;
 	c->async = async;
 	c->is_submitted = true;
 	pool_submit(r);
@@ -210,9 +209,8 @@ static void call_many(struct mk_inst *i, const struct mk_http_client_batch *b)
 
 /* ---- the plugin -------------------------------------------------------------------------- */
 
-static int load(struct mk_module *m)
+static int load(struct mk_module *)
 {
-	(void)m;
 	return libcurl_init();
 }
 
@@ -227,9 +225,8 @@ static int start(struct mk_inst *i)
 	return r;
 }
 
-static void stop(struct mk_inst *i)
+static void stop(struct mk_inst *)
 {
-	(void)i;
 	pools_stop();
 }
 

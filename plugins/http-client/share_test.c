@@ -13,18 +13,16 @@ static struct shares all;
 static struct request *made;
 static size_t made_n;
 
-static int setup(void **state)
+static int setup(void **)
 {
-	(void)state;
 	shares_init(&all);
 	made = mk_alloc((PENDING_MAX + 1) * sizeof *made);
 	made_n = 0;
 	return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-	(void)state;
 	while (made_n-- > 0)
 		if (made[made_n].share != NULL)
 			share_leave(&all, &made[made_n]);
@@ -59,11 +57,10 @@ static unsigned start_all(void)
 	return n;
 }
 
-static void test_shares_take_turns(void **state)
+static void test_shares_take_turns(void **)
 {
 	static const size_t order[] = { 0, 3, 5, 1, 4, 2 };
 
-	(void)state;
 	add("a", 3, 1, 0);
 	add("b", 2, 1, 0);
 	add("c", 1, 1, 0);
@@ -77,9 +74,8 @@ static void test_shares_take_turns(void **state)
 	}
 }
 
-static void test_half_is_kept_for_idle_shares(void **state)
+static void test_half_is_kept_for_idle_shares(void **)
 {
-	(void)state;
 	add("a", 100, 20, 0);
 	assert_int_equal(start_all(), SHARE_ACTIVE_MAX);
 	add("b", 100, 20, 0);
@@ -90,17 +86,15 @@ static void test_half_is_kept_for_idle_shares(void **state)
 	assert_int_equal(start_all(), 9);
 }
 
-static void test_limits(void **state)
+static void test_limits(void **)
 {
-	(void)state;
 	assert_int_equal(add("a", SHARE_PENDING_MAX + 1, 1, 0), SHARE_PENDING_MAX);
 	assert_int_equal(add("b", 5, 1, SHARE_BYTES_MAX / 2), 2);
 	assert_int_equal(add("", PENDING_MAX, 1, 0), PENDING_MAX - SHARE_PENDING_MAX - 2);
 }
 
-static void test_the_limit_of_all_bytes(void **state)
+static void test_the_limit_of_all_bytes(void **)
 {
-	(void)state;
 	assert_int_equal(add("", 5, 1, PENDING_BYTES_MAX / 2), 2);
 	assert_int_equal(add("a", 1, 1, 1), 0);
 }

@@ -50,11 +50,10 @@ static void add(struct curl_slist **list, const char *text)
 
 /* ---- callbacks: returning less than n ends the transfer ---------------------------------- */
 
-static size_t on_body(char *p, size_t one, size_t n, void *data)
+static size_t on_body(char *p, size_t, size_t n, void *data)
 {
 	struct request *r = data;
 
-	(void)one;
 	if (r->q.flags & MK_HTTP_CLIENT_DISCARD_BODY)
 		return (r->transfer->discarded += n) <= DISCARDED_MAX ? n : 0;
 	if (n > r->q.max_response_bytes - r->res.body.n) {
@@ -65,13 +64,12 @@ static size_t on_body(char *p, size_t one, size_t n, void *data)
 	return n;
 }
 
-static size_t on_header(char *p, size_t one, size_t n, void *data)
+static size_t on_header(char *p, size_t, size_t n, void *data)
 {
 	struct request *r = data;
 	struct transfer *t = r->transfer;
 	size_t length = n;
 
-	(void)one;
 	if ((t->header_bytes += n) > RESPONSE_HEADER_BYTES_MAX) {
 		t->is_too_long = true;
 		return 0;
@@ -88,13 +86,12 @@ static size_t on_header(char *p, size_t one, size_t n, void *data)
 	return n;
 }
 
-static size_t read_file(char *p, size_t one, size_t n, void *data)
+static size_t read_file(char *p, size_t, size_t n, void *data)
 {
 	struct request *r = data;
 	int64_t left = r->q.file->bytes - r->transfer->file_offset;
 	ssize_t got;
 
-	(void)one;
 	do
 		got = pread(r->q.file->fd, p, left < (int64_t)n ? (size_t)left : n,
 			r->q.file_offset + r->transfer->file_offset);
@@ -135,14 +132,13 @@ static void note_address(struct request *r, const struct curl_sockaddr *a)
 static bool is_guarded(const struct request *r) { return !(r->q.flags & MK_HTTP_CLIENT_ALLOW_PRIVATE); }
 
 /* The guard checks the address that is about to be used, so no DNS answer or spelling gets past it. */
-static curl_socket_t open_socket(void *data, curlsocktype purpose, struct curl_sockaddr *a)
+static curl_socket_t open_socket(void *data, curlsocktype, struct curl_sockaddr *a)
 {
 	const unsigned limit = UNACKNOWLEDGED_MS;
 	struct request *r = data;
 	bool is_to_proxy = r->proxy.url != NULL && !r->transfer->is_resolving;
 	int fd;
 
-	(void)purpose;
 	if (is_guarded(r) && !is_to_proxy && !address_is_public(&a->addr)) {
 		r->transfer->has_refused = true;
 		return CURL_SOCKET_BAD;

@@ -57,9 +57,8 @@ bool http_admit(struct mk_inst *i, struct mk_http_req *r)
 	return true;
 }
 
-static void admitted(struct mk_inst *i, void *data)
+static void admitted(struct mk_inst *, void *data)
 {
-	(void)i;
 	http_known(data);
 }
 

@@ -25,9 +25,8 @@ static const struct { bool has_parameters; const char *field, *hops; } cases[] =
 	{ false, " , ", "" },
 };
 
-static void test_hops_are_read_from_the_end(void **state)
+static void test_hops_are_read_from_the_end(void **)
 {
-	(void)state;
 	for (size_t k = 0; k < sizeof cases / sizeof *cases; k++) {
 		struct mk_str list = mk_strz(cases[k].field);
 		struct http_hop hop;

@@ -18,12 +18,11 @@ static void watch_again(struct mk_inst *giver, void *watch);
  * The core ends a plugin's waits twice: before its worker_stop, and after its last job. In between, the
  * plugin can still answer. Only a request that is open the second time loses its connection.
  */
-static void on_wait_end(struct mk_inst *giver, void *answer, void *watch)
+static void on_wait_end(struct mk_inst *giver, void *, void *watch)
 {
 	struct http_watch *w = watch;
 	struct mk_http_req *r = w->req;
 
-	(void)answer;
 	if (r == NULL) {
 		mk_free(w);
 		return;

@@ -35,9 +35,8 @@ struct mk_jid *http_domain(const struct mk_http_req *r)
 	return domain;
 }
 
-bool http_is_home(struct mk_inst *i, const char *host, const char *path)
+bool http_is_home(struct mk_inst *, const char *, const char *path)
 {
-	(void)i, (void)host;
 	return mk_streq(path, "/");
 }
 

@@ -183,13 +183,12 @@ static int get_for_command(struct mk_cmd *c, struct mk_store *st, struct mk_rows
 	return get_all(st, user, out) < 0 ? cmd_no_storage(c) : 0;
 }
 
-static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+static int run_list(struct mk_inst *, struct mk_cmd *c, struct mk_store *st)
 {
 	struct mk_account_record record = { .size = sizeof record };
 	struct mk_rows rows = { 0 };
 	int r = get_for_command(c, st, &rows);
 
-	(void)i;
 	if (r == 0 && mk_account_record(st, mk_cmd_arg_jid(c, "user"), &record) < 0)
 		r = cmd_no_storage(c);
 	for (uint32_t k = 0; r == 0 && k < rows.n; k++) {
@@ -206,12 +205,11 @@ static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	return r;
 }
 
-static int run_revoke(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+static int run_revoke(struct mk_inst *, struct mk_cmd *c, struct mk_store *st)
 {
 	struct mk_rows rows = { 0 };
 	const int r = get_for_command(c, st, &rows);
 
-	(void)i;
 	if (r < 0)
 		return r;
 	for (uint32_t k = 0; k < rows.n; k++)
@@ -308,14 +306,13 @@ int http_limited_password(struct mk_http_req *r, struct mk_store *st, bool is_re
 	return 0;
 }
 
-static int list_credentials(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+static int list_credentials(struct mk_inst *, struct mk_store *st, const struct mk_jid *user,
 	struct mk_credential **list_out)
 {
 	struct mk_account_record record = { .size = sizeof record };
 	struct mk_rows rows;
 	int n = 0;
 
-	(void)i;
 	if (get_all(st, user, &rows) < 0 || (rows.n != 0 && mk_account_record(st, user, &record) < 0))
 		return -MK_EAGAIN;
 	*list_out = mk_arena_alloc(mk_store_arena(st), (rows.n + 1) * sizeof **list_out);

@@ -99,24 +99,22 @@ static void answer_without_storage(const struct mk_http *h, struct mk_http_req *
 
 struct question { const struct mk_http *h; struct mk_http_req *r; };
 
-static void on_replies(struct mk_inst *i, const struct mk_cluster_reply *replies, size_t n, void *data)
+static void on_replies(struct mk_inst *, const struct mk_cluster_reply *replies, size_t n, void *data)
 {
 	struct question *q = data;
 	bool is_other_ready = false;
 
-	(void)i;
 	for (size_t k = 1; replies != NULL && k < n; k++)
 		is_other_ready |= replies[k].err == 0;
 	answer_without_storage(q->h, q->r, is_other_ready);
 	mk_free(q);
 }
 
-static void on_question(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void on_question(struct mk_inst *, const struct mk_cluster_msg *, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
 	const char *why;
 
-	(void)i, (void)m, (void)e;
 	if (q != NULL)
 		mk_cluster_answer(&q, mk_server_is_ready(&why) && plugin_fault() == NULL ? 0 : -MK_EAGAIN,
 			MK_STR_NONE);
@@ -146,11 +144,10 @@ static const char *explain(const struct mk_http_req *r, const char *summary)
 	return reason != NULL ? reason : summary;
 }
 
-void http_on_health(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r)
+void http_on_health(struct mk_inst *, const struct mk_http *h, struct mk_http_req *r)
 {
 	const char *why;
 
-	(void)i;
 	answer(h, r, 200, mk_server_is_serving(&why) ? "alive"
 		: mk_arena_printf(r->arena, "alive, but not ready: %s", explain(r, why)));
 }

@@ -168,11 +168,10 @@ static enum mk_auth_answer check_memory(const struct http_login *l)
 	}
 }
 
-static void check_storage(struct mk_inst *i, struct mk_store *st, void *data)
+static void check_storage(struct mk_inst *, struct mk_store *st, void *data)
 {
 	struct http_login *l = data;
 
-	(void)i;
 	l->answer = l->kind == LISTENER_ADMIN ? MK_AUTH_YES
 		: l->kind == ACCOUNT ? mk_account_plain(st, l->jid, secret_of(l)) : ask_plugins(l, st);
 	if (l->kind == ACCOUNT && l->answer == MK_AUTH_YES)
@@ -228,13 +227,12 @@ static void start_check(struct http_login *l)
 		mk_job(l->inst, check_storage, on_checked, l);
 }
 
-static void on_checked(struct mk_inst *i, void *data)
+static void on_checked(struct mk_inst *, void *data)
 {
 	struct http_login *l = data;
 	struct mk_http_req *r = l->req;
 	bool was_answered = r != NULL && r->waits;
 
-	(void)i;
 	l->is_checking = false;
 	if (r == NULL) {
 		login_free(l);
@@ -293,9 +291,8 @@ static bool ends_login(const struct mk_rights_change *c, const struct http_login
 		(l->kind != TOKEN && (c->reason == MK_CHANGE_CREDENTIALS || c->reason == MK_CHANGE_RESET));
 }
 
-static void on_changed(struct mk_inst *i, const struct mk_rights_change *c)
+static void on_changed(struct mk_inst *, const struct mk_rights_change *c)
 {
-	(void)i;
 	changes++;
 	if (logins.next == NULL)
 		return;

@@ -58,14 +58,13 @@ static void check(struct mk_inst *i, struct mk_store *st, struct http_who *w)
 		w->known = MK_AUTH_NO;
 }
 
-static int on_question(struct mk_inst *i, struct mk_store *st, struct mk_str domain, struct mk_str question,
+static int on_question(struct mk_inst *i, struct mk_store *st, struct mk_str, struct mk_str question,
 	struct mk_str *answer_out)
 {
 	const char *name = take_text(&question), *code = take_text(&question);
 	struct http_who w = { .arena = mk_store_arena(st), .secret = question };
 	struct mk_jid *account = NULL;
 
-	(void)domain;
 	if (code == NULL || *name == '\0' || (*name != TOKEN && mk_jid_parsez(name + 1, &account) < 0))
 		return -MK_EINVAL;
 	w.account = account;

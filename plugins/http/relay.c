@@ -97,11 +97,10 @@ static void notify_peer(const struct http_relay *x, const char *name)
 }
 
 /* On the request's worker. It may have been answered meanwhile. */
-static void apply_notice(struct mk_inst *i, void *key)
+static void apply_notice(struct mk_inst *, void *key)
 {
 	struct http_relay *x;
 
-	(void)i;
 	pthread_mutex_lock(&lock);
 	x = relay_find(key);
 	pthread_mutex_unlock(&lock);
@@ -125,13 +124,12 @@ static void post_notice(struct mk_inst *i, const struct http_relay *x)
 	mk_worker_ask(i, x->worker, apply_notice, key);
 }
 
-static void on_notice(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void on_notice(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
 	struct relay_key key = { .entry_node = mk_streq(m->name, HUNG_UP) ? m->node : MK_CLUSTER_HERE };
 	const struct http_relay *x;
 
-	(void)e;
 	if (q != NULL)
 		mk_cluster_answer(&q, 0, MK_STR_NONE);
 	if (mk_parse_int(m->bytes, 0, INT64_MAX, &key.number) < 0)
@@ -330,7 +328,7 @@ static struct mk_http_req *request_of(struct mk_inst *i, struct mk_str bytes)
 	return r;
 }
 
-static void on_request(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void on_request(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
 	struct relay_key key = { .entry_node = m->node };
@@ -338,7 +336,6 @@ static void on_request(struct mk_inst *i, const struct mk_cluster_msg *m, struct
 	struct mk_http_req *r = NULL;
 	int64_t is_encrypted = 0;
 
-	(void)e;
 	if (q == NULL)
 		return;
 	if (m->node >= 0 && take_number(&bytes, ' ', INT64_MAX, &key.number) &&

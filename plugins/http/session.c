@@ -290,7 +290,7 @@ enum mk_auth_answer http_session_check(struct mk_inst *i, struct mk_store *st, s
 	return x.answer;
 }
 
-static int on_revoke(struct mk_inst *i, struct mk_store *st, const struct mk_rights_change *c)
+static int on_revoke(struct mk_inst *, struct mk_store *st, const struct mk_rights_change *c)
 {
 	bool is_account = mk_jid_local(c->who).n != 0;
 	const struct mk_value domain = mk_text(mk_jid_domain(c->who));
@@ -300,17 +300,15 @@ static int on_revoke(struct mk_inst *i, struct mk_store *st, const struct mk_rig
 		.equals = is_account || c->reason != MK_CHANGE_REMOVED ? equals : NULL };
 	uint64_t n;
 
-	(void)i;
 	if (is_account && http_limited_revoke(st, c->who) < 0)
 		return -MK_EAGAIN;
 	return mk_delete_range(st, &table, &domain, &range, &n) <= MK_STORE_NOTFOUND ? 0 : -MK_EAGAIN;
 }
 
-static void expire(struct mk_inst *i, struct mk_store *st)
+static void expire(struct mk_inst *, struct mk_store *st)
 {
 	struct mk_cursor all = { .table = &table };
 
-	(void)i;
 	MK_EACH_ROW(row, st, &all)
 		if (row->v[C_EXPIRES].as.i <= mk_retention_ms())
 			mk_delete(st, &table, row->v);

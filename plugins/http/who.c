@@ -408,11 +408,10 @@ static void ask_regions(struct mk_inst *i, struct mk_store *st, void *data)
 	take_result(r, &w);
 }
 
-static void asked(struct mk_inst *i, void *data)
+static void asked(struct mk_inst *, void *data)
 {
 	struct mk_http_req *r = data;
 
-	(void)i;
 	if (r->known == MK_AUTH_ELSEWHERE)     /* i stops                               */
 		r->known = MK_AUTH_LATER;
 	http_known(r);
@@ -431,7 +430,7 @@ static void asked_storage(struct mk_inst *i, void *data)
 }
 
 /* The address of an account never stands for another one. */
-static void find_logon_name(struct mk_inst *i, struct mk_store *st, void *data)
+static void find_logon_name(struct mk_inst *, struct mk_store *st, void *data)
 {
 	struct mk_http_req *r = data;
 	struct mk_jid *typed = NULL, *user = NULL;
@@ -439,7 +438,6 @@ static void find_logon_name(struct mk_inst *i, struct mk_store *st, void *data)
 	const int found = is_served && mk_account_exists(st, typed) != MK_AUTH_UNKNOWN ? -MK_ENOENT
 		: mk_logon_name_find(st, mk_strz(r->logon_domain), r->name, &user);
 
-	(void)i;
 	if (found == 0)
 		r->name = mk_arena_strdup(r->arena, mk_jid_full(user));
 	if (found != -MK_EAGAIN || is_served)

@@ -40,9 +40,8 @@ static int empty_job(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st
 	return 0;
 }
 
-enum mk_verdict on_empty_bin(struct mk_inst *i, struct mk_iq_req *r)
+enum mk_verdict on_empty_bin(struct mk_inst *, struct mk_iq_req *r)
 {
-	(void)i;
 	return mk_iq_job(r, empty_job);
 }
 
@@ -145,11 +144,10 @@ static int run_empty_all(struct mk_inst *i, struct mk_cmd *c, struct mk_store *s
 	return tell_removed(&e, bins_empty(&e, st, mk_cmd_arg(c, "type"), MK_STR_NONE));
 }
 
-static int run_settle(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+static int run_settle(struct mk_inst *, struct mk_cmd *c, struct mk_store *st)
 {
 	const struct mk_jid *user = mk_cmd_arg_account(c, "user", st);
 
-	(void)i;
 	if (user == NULL)
 		return -MK_ENOENT;
 	return settle(st, user, NULL, NULL, NULL, NULL) == MK_STORE_OK ? 0

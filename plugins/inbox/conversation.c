@@ -58,14 +58,13 @@ struct look {
 	bool has_failed;
 };
 
-static void look_job(struct mk_inst *i, struct mk_store *st, void *data)
+static void look_job(struct mk_inst *, struct mk_store *st, void *data)
 {
 	struct look *l = data;
 	struct entry e, *left = NULL;
 	uint32_t n = 0;
 	enum mk_store_status s = l->cause != NULL ? MK_STORE_OK : entry_find(st, l->account, l->with, &e);
 
-	(void)i;
 	if (s == MK_STORE_OK && (l->cause != NULL || mk_str_eqz(e.box, "archive")))
 		s = settle(st, l->account, NULL, NULL, &left, &n);
 	l->has_failed = s != MK_STORE_OK && s != MK_STORE_NOTFOUND;
@@ -78,12 +77,11 @@ static void look_job(struct mk_inst *i, struct mk_store *st, void *data)
 	l->left_n = n;
 }
 
-static void looked(struct mk_inst *i, void *data)
+static void looked(struct mk_inst *, void *data)
 {
 	struct look *l = data;
 	struct mk_entity *e = mk_entity_find(l->account);
 
-	(void)i;
 	for (uint32_t k = 0; e != NULL && k < l->left_n; k++)
 		tell(e, &l->left[k], NULL, NULL, NULL);
 	if (l->has_failed && l->cause == NULL)
@@ -246,14 +244,13 @@ static void answer_get(struct mk_iq_req *r, const struct request *q)
 	mk_iq_result(r, e);
 }
 
-static void request_done(struct mk_inst *i, struct mk_iq_req *r, int err)
+static void request_done(struct mk_inst *, struct mk_iq_req *r, int err)
 {
 	const struct request *q = *mk_iq_data(r);
 	const char *queryid = mk_elem_attr(mk_iq_payload(r), "queryid");
 	const char *id = mk_stanza_id(mk_iq_stanza(r));
 	struct mk_entity *e = mk_iq_entity(r);
 
-	(void)i;
 	/* Whatever came of it, the conversation may be in the archive now. */
 	if (q->wish.box != NULL)
 		news_archive(mk_iq_to(r), q->wish.with);

@@ -63,11 +63,10 @@ static int remove_page(struct mk_store *st, const struct mk_deletion *d, const s
 }
 
 static int merge_page(struct mk_store *st, const struct mk_deletion *d, const struct mk_rows *page,
-	uint64_t *removed)
+	uint64_t *)
 {
 	int r = 0;
 
-	(void)removed;
 	for (uint32_t k = 0; r == 0 && k < page->n; k++)
 		r = covers(st, d, page->row[k].v, page->row[k].v[NEWS_LAST].as.i);
 	struct mk_jid *account = r > 0 ? account_of(page->row[0].v) : NULL;

@@ -10,15 +10,14 @@
 
 #define NS_MDS "urn:xmpp:mds:displayed:0"
 
-static bool wants(struct mk_inst *i, const struct mk_jid *service, const char *node)
+static bool wants(struct mk_inst *, const struct mk_jid *service, const char *node)
 {
-	(void)i;
 	return mk_jid_local(service).n != 0 && strcmp(node, NS_MDS) == 0;
 }
 
 static void changed(struct mk_inst *i, struct mk_store *st, enum mk_pubsub_event what,
-	const struct mk_jid *account, const char *node, const struct mk_pubsub_item *item,
-	const struct mk_jid *by)
+	const struct mk_jid *account, const char *, const struct mk_pubsub_item *item,
+	const struct mk_jid *)
 {
 	const struct mk_elem *id = what == MK_PUBSUB_PUBLISHED && item->payload != NULL
 		? mk_elem_child(item->payload, "stanza-id", NS_SID) : NULL;
@@ -27,7 +26,6 @@ static void changed(struct mk_inst *i, struct mk_store *st, enum mk_pubsub_event
 	struct mk_jid *with;
 	struct entry e;
 
-	(void)node, (void)by;
 	if (w.displayed == NULL || mk_jid_parsez(item->id, &with) < 0)
 		return;
 	w.with = conversation_of(i, account, with, false);

@@ -146,11 +146,10 @@ static void read_correction(struct news *n)
 
 /* ---- with whom ----------------------------------------------------------------------------- */
 
-static bool has_room(struct mk_inst *giver, const void *fns, void *arg)
+static bool has_room(struct mk_inst *giver, const void *, void *arg)
 {
 	const struct mk_jid **j = arg;
 
-	(void)fns;
 	if (mk_claim_is_of(giver, *j))
 		*j = NULL;
 	return *j != NULL;
@@ -263,12 +262,11 @@ struct stranger {
 	bool is_there;
 };
 
-static bool exists_job(struct mk_inst *i, struct mk_store *st, void *data)
+static bool exists_job(struct mk_inst *, struct mk_store *st, void *data)
 {
 	struct stranger *s = data;
 	const int has_owner = mk_address_has_owner(st, s->account);
 
-	(void)i;
 	s->is_there = has_owner != 0;
 	/* A room has the name among its members, so its later owner may read the message anyway. */
 	return has_owner >= 0 || mk_stanza_type(s->stanza) == MK_TYPE_GROUPCHAT;
@@ -276,9 +274,8 @@ static bool exists_job(struct mk_inst *i, struct mk_store *st, void *data)
 
 /* Sent by nodes of ABI 1.59, which note room messages at the room's home. */
 static void on_look(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
-	struct mk_cluster_question *q)
+	struct mk_cluster_question *)
 {
-	(void)q;
 	archive_look(i, e, m->bytes);
 }
 
@@ -363,12 +360,11 @@ static void forget_account(struct mk_inst *, const struct mk_jid *)
 
 /* ---- rooms, and the service ---------------------------------------------------------------------- */
 
-static enum mk_room_audience wants_notices(struct mk_inst *i, const struct mk_stanza *s, uint32_t members)
+static enum mk_room_audience wants_notices(struct mk_inst *i, const struct mk_stanza *s, uint32_t)
 {
 	const struct inbox_conf *c = mk_inst_conf(i);
 	struct look l;
 
-	(void)members;
 	return list_has(&c->groupchat, "muc") && is_for_inbox(i, s, &l) && l.has_content
 		? MK_ROOM_ALL_MEMBERS : MK_ROOM_NOBODY;
 }

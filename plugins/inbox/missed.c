@@ -62,9 +62,8 @@ enum mk_store_status missed_catch_up(struct mk_store *st)
 	return mk_retractions_catch_up(st, MK_IN_INBOX, carry_out);
 }
 
-static void step(struct mk_inst *i, struct mk_store *st)
+static void step(struct mk_inst *, struct mk_store *st)
 {
-	(void)i;
 	missed_catch_up(st);
 	mk_copies_catch_up(st);
 }

@@ -32,7 +32,7 @@ static void put_entry(struct mk_arena *a, const struct entry *e, struct mk_porta
 	mk_portable_put(p, result);
 }
 
-static int write(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, struct mk_portable *p)
+static int write(struct mk_inst *, struct mk_store *st, const struct mk_jid *user, struct mk_portable *p)
 {
 	struct place *at = mk_portable_state(p, sizeof *at);
 	const struct range r = { .after = at->is_open ? at->after : INT64_MIN, .before = INT64_MAX,
@@ -42,7 +42,6 @@ static int write(struct mk_inst *i, struct mk_store *st, const struct mk_jid *us
 	uint32_t n = 0;
 	bool more = false;
 
-	(void)i;
 	if (s == MK_STORE_OK)
 		s = entries_read(st, user, &r, &e, &n, &more);
 	if (s != MK_STORE_OK)
@@ -118,7 +117,7 @@ static int strip_retracted(struct mk_store *st, const struct mk_jid *user, struc
 	return r;
 }
 
-static int read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+static int read(struct mk_inst *, struct mk_store *st, const struct mk_jid *user,
 	const struct mk_elem *inbox, struct mk_portable *p)
 {
 	struct entry *page = mk_arena_alloc(mk_store_arena(st), PAGE * sizeof *page);
@@ -127,7 +126,6 @@ static int read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *use
 	enum mk_store_status s = is_trial || mk_portable_is_new(p) ? MK_STORE_OK
 		: settle(st, user, NULL, NULL, NULL, NULL);
 
-	(void)i;
 	while (s == MK_STORE_OK && e != NULL) {
 		struct mk_retractable last[PAGE];
 		uint32_t n = 0, kept = 0;
@@ -148,14 +146,13 @@ static int read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *use
 	return s == MK_STORE_CONFLICT ? -MK_EAGAIN : mk_store_code(s);
 }
 
-static int remove_entries(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+static int remove_entries(struct mk_inst *, struct mk_store *st, const struct mk_jid *user,
 	const struct mk_elem *inbox, struct mk_portable *p)
 {
 	struct entry *page = mk_arena_alloc(mk_store_arena(st), PAGE * sizeof *page);
 	const struct mk_elem *e = mk_elem_first(inbox);
 	enum mk_store_status s = MK_STORE_OK;
 
-	(void)i;
 	while (s == MK_STORE_OK && e != NULL) {
 		uint32_t n = 0, kept = 0;
 

@@ -445,17 +445,15 @@ static void done(struct mk_inst *i, struct mk_iq_req *r, int err)
 }
 
 /* A list that is still being sent would be lost in the move to another process. */
-static int asker_pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_session *s,
-	const void *data, struct mk_pack *p)
+static int asker_pack(struct mk_inst *, const struct mk_entity *, const struct mk_session *,
+	const void *data, struct mk_pack *)
 {
-	(void)i, (void)e, (void)s, (void)p;
 	return ((const struct asker *)data)->open != 0 ? -MK_EAGAIN : 0;
 }
 
-static int asker_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *s, void *data,
-	struct mk_unpack *u, uint32_t version)
+static int asker_unpack(struct mk_inst *, struct mk_entity *, struct mk_session *, void *,
+	struct mk_unpack *, uint32_t)
 {
-	(void)i, (void)e, (void)s, (void)data, (void)u, (void)version;
 	return 0;
 }
 

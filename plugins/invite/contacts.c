@@ -10,9 +10,8 @@
 
 /* ---- of who has made an account --------------------------------------------------------------- */
 
-static int both(struct mk_roster_item *item, void *arg)
+static int both(struct mk_roster_item *item, void *)
 {
-	(void)arg;
 	item->flags = (item->flags & ~(uint32_t)(MK_ROSTER_ASK | MK_ROSTER_PENDING)) | MK_ROSTER_TO |
 	              MK_ROSTER_FROM;
 	item->request = MK_STR_NONE;
@@ -44,16 +43,15 @@ struct request {
 	bool has_failed;               /* the token could not be checked        */
 };
 
-static int approve(struct mk_roster_item *item, void *arg)
+static int approve(struct mk_roster_item *item, void *)
 {
-	(void)arg;
 	item->flags |= MK_ROSTER_APPROVED;
 	if (!(item->flags & MK_ROSTER_TO))
 		item->flags |= MK_ROSTER_ASK;
 	return MK_ROSTER_WRITE;
 }
 
-static void request_work(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_store *st, void *data)
+static void request_work(struct mk_inst *i, struct mk_ev_stanza *, struct mk_store *st, void *data)
 {
 	struct request *q = data;
 	struct mk_str domain = mk_jid_domain(q->user);
@@ -62,7 +60,6 @@ static void request_work(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_s
 	struct invite v;
 	int err = r != NULL ? invite_find(i, st, domain, q->token, &v) : -MK_ENOENT;
 
-	(void)ev;
 	if (err == 0)
 		err = (v.flags & INVITE_CONTACT) && mk_streq(v.inviter, mk_jid_full(q->user))
 			? invite_use(st, domain, q->token, -1) : -MK_ENOENT;
@@ -87,13 +84,11 @@ static void request_free(void *data)
 }
 
 /* Asks for the reverse subscription, after the request has been answered. */
-static void ask_back(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *user, void *data)
+static void ask_back(struct mk_inst *, struct mk_entity *, const struct mk_jid *user, void *data)
 {
 	const struct request *q = data;
 	struct mk_stanza *s = mk_stanza_new(MK_PRESENCE, "subscribe", user, q->contact);
 
-	(void)i;
-	(void)e;
 	mk_send(&s);
 	request_free(data);
 }
@@ -119,13 +114,12 @@ static enum mk_verdict request_done(struct mk_inst *i, struct mk_ev_stanza *ev, 
 	return MK_NEXT;
 }
 
-static enum mk_verdict on_request(struct mk_inst *i, struct mk_ev_stanza *ev)
+static enum mk_verdict on_request(struct mk_inst *, struct mk_ev_stanza *ev)
 {
 	const struct mk_elem *preauth = mk_elem_child(mk_stanza_elem(ev->stanza), "preauth", NS_PARS);
 	const char *token = preauth != NULL ? mk_elem_attr(preauth, "token") : NULL;
 	struct request *q;
 
-	(void)i;
 	if (token == NULL || strlen(token) >= INVITE_TOKEN || ev->from == NULL ||
 	    mk_stanza_type(ev->stanza) != MK_TYPE_SUBSCRIBE || mk_jid_bare_eq(ev->from, ev->to))
 		return MK_NEXT;

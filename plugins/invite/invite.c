@@ -179,12 +179,11 @@ static void requirements(struct mk_requirements *r, const void *conf)
 }
 
 static void domain_health(struct mk_inst *i, struct mk_check *c, const struct mk_jid *domain,
-	struct mk_store *st)
+	struct mk_store *)
 {
 	const struct invites_conf *conf = mk_inst_conf(i);
 	struct mk_arena *a = mk_check_arena(c);
 
-	(void)st;
 	/* A token in a query or fragment is for a page of the operator's own. */
 	if (!mk_check_may_probe(c) || conf->page == NULL || *conf->page == '\0' || strpbrk(conf->page, "?#"))
 		return;

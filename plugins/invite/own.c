@@ -88,12 +88,11 @@ static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	return r < 0 ? cmd_storage_error(c, r) : 0;
 }
 
-static int run_revoke(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+static int run_revoke(struct mk_inst *, struct mk_cmd *c, struct mk_store *st)
 {
 	const struct mk_jid *user = mk_cmd_arg_account(c, "user", st);
 	struct invite v;
 
-	(void)i;
 	if (user == NULL)
 		return -MK_ENOENT;
 	int r = invite_read(st, mk_jid_domain(user), mk_cmd_arg(c, "token"), &v);

@@ -144,12 +144,11 @@ int invite_each_of(struct mk_store *st, const struct mk_jid *inviter,
 
 /* ---- changing --------------------------------------------------------------------------------- */
 
-static int count_open(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
+static int count_open(struct mk_inst *, struct mk_store *st, const struct mk_jid *account,
 	struct mk_quota_amount *out)
 {
 	int n = count_valid(st, mk_jid_domain(account), C_INVITER, mk_jid_bare(account), NULL);
 
-	(void)i;
 	out->count = n;
 	return n < 0 ? n : 0;
 }
@@ -233,11 +232,10 @@ int invite_use(struct mk_store *st, struct mk_str domain, const char *token, int
 
 /* ---- the end of their time ---------------------------------------------------------------------- */
 
-static void expire(struct mk_inst *i, struct mk_store *st)
+static void expire(struct mk_inst *, struct mk_store *st)
 {
 	struct mk_cursor c = { .table = &invite_table };
 
-	(void)i;
 	MK_EACH_ROW(row, st, &c)
 		if (row->v[C_EXPIRES].as.i != 0 && row->v[C_EXPIRES].as.i + DAY_MS < mk_retention_ms())
 			mk_delete(st, &invite_table, row->v);

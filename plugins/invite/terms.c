@@ -150,11 +150,10 @@ static void on_password(struct mk_inst *i, const struct mk_ev_account *ev, struc
 			"use meerkatctl invite revoke-resets", "user=%s", mk_jid_full(ev->jid));
 }
 
-static int delete_if_orphan(void *arg, struct mk_store *st, const struct mk_row *row)
+static int delete_if_orphan(void *, struct mk_store *st, const struct mk_row *row)
 {
 	struct mk_row invitation;
 
-	(void)arg;
 	if (mk_get(st, &invite_table, row->v, &invitation) == MK_STORE_NOTFOUND)
 		mk_delete(st, &terms_table, row->v);
 	return 0;

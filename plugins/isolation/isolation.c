@@ -18,11 +18,10 @@ static struct mk_str domain_of(const struct mk_jid *j)
 	return mk_domain_type(j) != NULL ? mk_jid_domain(j) : mk_claim_domain(j);
 }
 
-static bool separates(struct mk_inst *i, const struct mk_jid *a, const struct mk_jid *b)
+static bool separates(struct mk_inst *, const struct mk_jid *a, const struct mk_jid *b)
 {
 	const struct mk_str from = domain_of(a), to = domain_of(b);
 
-	(void)i;
 	return from.n != 0 && to.n != 0 && !mk_str_eq(from, to);
 }
 

@@ -51,11 +51,10 @@ static int run_get(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 
 struct login { const struct mk_jid *user; int64_t time_ms; };
 
-static void note_login(struct mk_inst *i, struct mk_session *s, void *data)
+static void note_login(struct mk_inst *, struct mk_session *s, void *data)
 {
 	struct login *l = data;
 
-	(void)i;
 	if (mk_jid_bare_eq(mk_session_jid(s), l->user) && mk_session_since_ms(s) > l->time_ms)
 		l->time_ms = mk_session_since_ms(s);
 }
@@ -127,12 +126,11 @@ static int when_arg(struct mk_cmd *c, int64_t *out)
 	return 0;
 }
 
-static int run_count(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+static int run_count(struct mk_inst *, struct mk_cmd *c, struct mk_store *st)
 {
 	int64_t when, n;
 	int r = when_arg(c, &when);
 
-	(void)i;
 	if (r < 0)
 		return r;
 	n = each(st, mk_cmd_arg(c, "domain"), when, false, NULL, c);
@@ -235,11 +233,10 @@ static void add_user(struct search *s, struct mk_jid *user, int64_t time_ms)
 	s->first = o;
 }
 
-static void add_old(void *arg, struct mk_arena *a, const struct mk_value *v)
+static void add_old(void *arg, struct mk_arena *, const struct mk_value *v)
 {
 	struct mk_jid *user;
 
-	(void)a;
 	if (mk_jid_parse(mk_value_str(&v[C_USER]), &user) == 0)
 		add_user(arg, user, v[C_TIME].as.i);
 }
@@ -268,13 +265,12 @@ static int by_hash(const void *a, const void *b)
 struct index { struct old **v; size_t n; };
 
 /* Users who have stayed online since then are not inactive. */
-static void note_online(struct mk_inst *i, struct mk_session *s, void *data)
+static void note_online(struct mk_inst *, struct mk_session *s, void *data)
 {
 	const struct index *x = data;
 	struct mk_jid *bare = mk_jid_to_bare(mk_session_jid(s));
 	struct old wanted = { .user = bare }, *key = &wanted, **at;
 
-	(void)i;
 	at = x->n != 0 ? bsearch(&key, x->v, x->n, sizeof *x->v, by_hash) : NULL;
 	/* Others with the same hash stay, too: that harms nobody. */
 	while (at != NULL && at > x->v && by_hash(at - 1, &key) == 0)

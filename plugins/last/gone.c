@@ -241,9 +241,8 @@ static bool write_batch(struct mk_store *st, struct gone *g)
 	return is_urgent;
 }
 
-static void write_all(struct mk_inst *i, struct mk_store *st, void *gone)
+static void write_all(struct mk_inst *, struct mk_store *st, void *gone)
 {
-	(void)i;
 	do
 		wait_for_turn(gone);
 	while (write_batch(st, gone));

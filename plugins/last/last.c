@@ -117,9 +117,8 @@ static enum mk_verdict on_lost(struct mk_inst *i, struct mk_ev_session *ev)
 	return MK_NEXT;
 }
 
-static void on_resumed(struct mk_inst *i, const struct mk_ev_session *ev)
+static void on_resumed(struct mk_inst *, const struct mk_ev_session *ev)
 {
-	(void)i;
 	mk_session_slot_clear(ev->session, lost_slot);
 }
 
@@ -128,22 +127,20 @@ static void lost_fini(void *data)
 	mk_timer_stop(&((struct lost *)data)->timer);
 }
 
-static int lost_pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_session *s,
+static int lost_pack(struct mk_inst *, const struct mk_entity *, const struct mk_session *,
 	const void *data, struct mk_pack *p)
 {
 	const struct lost *l = data;
 
-	(void)i, (void)e, (void)s;
 	mk_pack_int(p, l->timer != NULL ? l->time_ms : 0);
 	return 0;
 }
 
-static int lost_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *s, void *data,
-	struct mk_unpack *u, uint32_t version)
+static int lost_unpack(struct mk_inst *i, struct mk_entity *, struct mk_session *s, void *data,
+	struct mk_unpack *u, uint32_t)
 {
 	struct lost *l = data;
 
-	(void)e, (void)version;
 	l->time_ms = mk_unpack_int(u, 0, INT64_MAX);
 	if (l->time_ms != 0)
 		l->timer = mk_timer_start(i, STORE_LOSS_MS, store_loss, s);
@@ -380,12 +377,11 @@ static int portable_read(struct mk_inst *i, struct mk_store *st, const struct mk
 	return r;
 }
 
-static int portable_remove(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
-	const struct mk_elem *e, struct mk_portable *p)
+static int portable_remove(struct mk_inst *, struct mk_store *st, const struct mk_jid *user,
+	const struct mk_elem *, struct mk_portable *p)
 {
 	const struct mk_value key[] = { mk_text(mk_jid_domain(user)), mk_text(mk_jid_local(user)) };
 
-	(void)i, (void)e;
 	mk_portable_took(p, 1);
 	return mk_portable_is_trial(p) ? 0 : mk_store_failure(mk_delete(st, &last_table, key));
 }

@@ -31,11 +31,10 @@ static int parse_names(struct mk_cmd *c, struct logins *l)
 	return 0;
 }
 
-static void note_session(struct mk_inst *i, struct mk_session *s, void *data)
+static void note_session(struct mk_inst *, struct mk_session *s, void *data)
 {
 	struct logins *l = data;
 
-	(void)i;
 	for (unsigned k = 0; k < l->n; k++)
 		if (mk_jid_bare_eq(mk_session_jid(s), l->user[k]) && mk_session_since_ms(s) > l->since_ms[k])
 			l->since_ms[k] = mk_session_since_ms(s);

@@ -94,22 +94,18 @@ static int publish_nickname(struct mk_inst *i, struct mk_store *st, const struct
 	return r == -MK_EAGAIN ? r : 0;
 }
 
-static bool wants(struct mk_inst *i, const struct mk_jid *service, const char *node)
+static bool wants(struct mk_inst *, const struct mk_jid *service, const char *node)
 {
-	(void)i;
 	return mk_jid_local(service).n != 0 && mk_streq(node, NS_NICK);
 }
 
 /* After a failure, the person's next full comparison (round.c) restores the nickname. */
-static void nickname_changed(struct mk_inst *i, struct mk_store *st, enum mk_pubsub_event what,
-	const struct mk_jid *service, const char *node, const struct mk_pubsub_item *item,
+static void nickname_changed(struct mk_inst *i, struct mk_store *st, enum mk_pubsub_event,
+	const struct mk_jid *service, const char *, const struct mk_pubsub_item *,
 	const struct mk_jid *by)
 {
 	struct copy c = { 0 };
 
-	(void)what;
-	(void)node;
-	(void)item;
 	if (by != NULL && !mk_jid_is_bare(by) && get_current(st, service, &c) == 1)
 		publish_nickname(i, st, service, MK_STR_NONE, nickname_of(&c.profile));
 }
@@ -174,13 +170,12 @@ int copy_publish(struct mk_inst *i, struct mk_store *st, const struct mk_jid *us
 	return r < 0 ? r : differs;
 }
 
-static int merge(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+static int merge(struct mk_inst *, struct mk_store *st, const struct mk_jid *user,
 	const struct mk_elem *before, const struct mk_elem **vcard, struct mk_str *words_out)
 {
 	struct copy c = { 0 };
 	int r = get_current(st, user, &c);
 
-	(void)i;
 	if (r != 1)
 		return r;
 	struct mk_elem *merged = vcard_copy(mk_store_arena(st), *vcard);
@@ -198,13 +193,12 @@ static bool is_colleague(const struct mk_jid *user, const struct mk_jid *asker)
 	return asker != NULL && mk_str_eq(mk_jid_domain(user), mk_jid_domain(asker));
 }
 
-static int found(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+static int found(struct mk_inst *, struct mk_store *st, const struct mk_jid *user,
 	const struct mk_jid *asker, struct mk_vcard_person *p)
 {
 	struct copy c = { 0 };
 	int r = copy_get(st, user, &c);
 
-	(void)i;
 	if (r < 0)
 		return r == -MK_ENOENT ? 1 : r;
 	for (size_t k = 0; k < sizeof searched / sizeof *searched && is_colleague(user, asker); k++)
@@ -213,13 +207,12 @@ static int found(struct mk_inst *i, struct mk_store *st, const struct mk_jid *us
 	return c.standing == CURRENT;
 }
 
-static int extend(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+static int extend(struct mk_inst *, struct mk_store *st, const struct mk_jid *user,
 	const struct mk_jid *asker, struct mk_elem **vcard)
 {
 	struct copy c = { 0 };
 	int r = is_colleague(user, asker) ? get_current(st, user, &c) : 0;
 
-	(void)i;
 	if (r != 1)
 		return r;
 	*vcard = vcard_copy(mk_store_arena(st), *vcard);

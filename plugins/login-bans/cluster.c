@@ -55,13 +55,12 @@ static bool decode(struct mk_str bytes, struct ban *b)
 	return ok;
 }
 
-static void receive(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void receive(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
 	const struct settings *c = mk_inst_conf(i);
 	struct ban b = { 0 };
 
-	(void)e;
 	if (q != NULL)
 		mk_cluster_answer(&q, 0, MK_STR_NONE);
 	if (m->node == MK_CLUSTER_HERE)

@@ -188,12 +188,11 @@ static void on_succeeded(struct mk_inst *i, const char *address, const char *mec
 		cluster_send_success(i, &target);
 }
 
-static void note_session(struct mk_inst *i, struct mk_session *s, void *data)
+static void note_session(struct mk_inst *i, struct mk_session *s, void *)
 {
 	const struct mk_stream *stream = mk_session_stream(s);
 	const struct mk_str bare = mk_jid_bare(mk_session_jid(s));
 
-	(void)data;
 	if (stream != NULL)
 		on_succeeded(i, mk_stream_remote(stream), MK_LOGIN_SAVED,
 			mk_arena_strndup(mk_turn_arena(), bare.p, bare.n));

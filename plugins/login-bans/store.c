@@ -72,9 +72,8 @@ bool store_put(struct mk_inst *i, struct mk_store *st, const struct ban *b)
 
 static void put_job(struct mk_inst *i, struct mk_store *st, void *ban) { store_put(i, st, ban); }
 
-static void put_done(struct mk_inst *i, void *ban)
+static void put_done(struct mk_inst *, void *ban)
 {
-	(void)i;
 	mk_free(ban);
 }
 
@@ -83,14 +82,13 @@ void store_put_later(struct mk_inst *i, const struct ban *b)
 	mk_job(i, put_job, put_done, memcpy(mk_alloc(sizeof *b), b, sizeof *b));
 }
 
-static void delete_job(struct mk_inst *i, struct mk_store *st, void *ban)
+static void delete_job(struct mk_inst *, struct mk_store *st, void *ban)
 {
 	const struct target *target = &((const struct ban *)ban)->target;
 	char network[NETWORK_TEXT];
 	const struct mk_value key[] = { mk_textz(""), mk_textz(network_format(&target->network, network)),
 		mk_textz(target->name) };
 
-	(void)i;
 	write_row(st, MK_WRITE_DELETE, key);
 	/* A write or a read of this ban may be under way. */
 	sync_soon();

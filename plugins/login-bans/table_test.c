@@ -17,7 +17,7 @@ static struct target numbered(uint32_t number)
 	return t;
 }
 
-static void test_networks_have_one_spelling(void **state)
+static void test_networks_have_one_spelling(void **)
 {
 	static const char *const cases[][2] = { { "::ffff:192.0.2.1", "192.0.2.1" },
 		{ "192.0.2.255/27", "192.0.2.224/27" }, { "2001:DB8:0:ff::1/57", "2001:db8:0:80::/57" },
@@ -25,18 +25,16 @@ static void test_networks_have_one_spelling(void **state)
 	char text[NETWORK_TEXT];
 	struct network n;
 
-	(void)state;
 	for (size_t k = 0; k < sizeof cases / sizeof *cases; k++)
 		assert_string_equal(network_parse(mk_strz(cases[k][0]), &n) ? network_format(&n, text) : "",
 			cases[k][1]);
 }
 
-static void test_failures_count_within_their_window(void **state)
+static void test_failures_count_within_their_window(void **)
 {
 	struct table *t = table_new();
 	struct target a = numbered(1), b = { a.network, "b" };
 
-	(void)state;
 	table_add_failure(t, &a, 0, 100);
 	assert_int_equal(table_add_failure(t, &a, 99, 100).of_name, 2);
 	assert_int_equal(table_add_failure(t, &b, 99, 100).names, 2);
@@ -46,7 +44,7 @@ static void test_failures_count_within_their_window(void **state)
 	table_free(&t);
 }
 
-static void test_which_networks_are_private(void **state)
+static void test_which_networks_are_private(void **)
 {
 	static const char *const yes[] = { "10.255.0.1", "100.127.0.1", "127.0.0.1", "169.254.1.1",
 		"172.31.0.1", "192.168.0.1", "::1", "fd00::/64", "fe80::/64" };
@@ -54,19 +52,17 @@ static void test_which_networks_are_private(void **state)
 		"2001:db8::/64", "0.0.0.0/0" };
 	struct network n;
 
-	(void)state;
 	for (size_t k = 0; k < sizeof yes / sizeof *yes; k++)
 		assert_true(network_parse(mk_strz(yes[k]), &n) && network_is_private(&n));
 	for (size_t k = 0; k < sizeof no / sizeof *no; k++)
 		assert_true(network_parse(mk_strz(no[k]), &n) && !network_is_private(&n));
 }
 
-static void test_shared_networks_and_bans_do_not_displace_each_other(void **state)
+static void test_shared_networks_and_bans_do_not_displace_each_other(void **)
 {
 	struct table *t = table_new();
 	struct target first = { numbered(0).network, SHARED_NAME }, second = first;
 
-	(void)state;
 	second.network = numbered(1).network;
 	for (uint32_t k = 0; k <= MAX_SHARED; k++)
 		table_merge(t, &(struct ban){ { numbered(k).network, SHARED_NAME }, .changed = k + 1 });
@@ -81,12 +77,11 @@ static void test_shared_networks_and_bans_do_not_displace_each_other(void **stat
 	table_free(&t);
 }
 
-static void test_a_late_record_does_not_undo_a_lift(void **state)
+static void test_a_late_record_does_not_undo_a_lift(void **)
 {
 	struct table *t = table_new();
 	struct target a = numbered(1);
 
-	(void)state;
 	table_merge(t, &(struct ban){ .target = a, .changed = 2, .until = 2 });
 	table_merge(t, &(struct ban){ .target = a, .changed = 1, .until = FOREVER });
 	assert_int_equal(table_banned_until(t, &a, false), 2);
@@ -95,12 +90,11 @@ static void test_a_late_record_does_not_undo_a_lift(void **state)
 	table_free(&t);
 }
 
-static void test_a_flood_displaces_the_oldest_but_no_manual_ban(void **state)
+static void test_a_flood_displaces_the_oldest_but_no_manual_ban(void **)
 {
 	struct table *t = table_new();
 	struct target manual = numbered(0), oldest = numbered(1), next = numbered(2);
 
-	(void)state;
 	for (uint32_t k = 0; k <= MAX_BANS; k++)
 		assert_int_equal(table_merge(t, &(struct ban){ .target = numbered(k), .changed = k + 1,
 			.until = 9, .is_manual = k == 0 }), 0);

@@ -96,9 +96,8 @@ static enum mk_store_status purge(struct mk_store *st, const struct mk_deletion 
 	return s == MK_STORE_OK ? moved_delete(st, o, r.before) : s;
 }
 
-static int remove_copies(struct mk_inst *i, struct mk_store *st, const struct mk_deletion *d, uint64_t *n)
+static int remove_copies(struct mk_inst *, struct mk_store *st, const struct mk_deletion *d, uint64_t *n)
 {
-	(void)i;
 	return mk_store_failure(d->retraction != NULL ? retract_missed(st, d->retraction) : purge(st, d, n));
 }
 

@@ -104,9 +104,8 @@ static int finish(struct mk_inst *i, struct mk_store *st, const struct mk_jid *o
 /* ---- requests ---- */
 
 /* A message that is still on its way has an older id. It now gets a new one when it arrives. */
-static void raise_order(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *account, void *data)
+static void raise_order(struct mk_inst *, struct mk_entity *, const struct mk_jid *account, void *)
 {
-	(void)i, (void)e, (void)data;
 	order_note(account, mk_uid());
 }
 
@@ -169,16 +168,14 @@ void deletions_expect(struct mk_inst *i)
 	((struct mam *)mk_inst_data(i))->has_deletions = true;
 }
 
-static void on_request(struct mk_inst *i, struct mk_str key)
+static void on_request(struct mk_inst *i, struct mk_str)
 {
-	(void)key;
 	deletions_expect(i);
 }
 
 /* A lost node may have stored a request, and told nobody. */
-static void on_node(struct mk_inst *i, enum mk_cluster_event what, int node)
+static void on_node(struct mk_inst *i, enum mk_cluster_event what, int)
 {
-	(void)node;
 	if (what == MK_CLUSTER_LOST)
 		deletions_expect(i);
 }
@@ -279,9 +276,8 @@ static void step(struct mk_inst *i, struct mk_store *st, void *mam)
 	m->retention_due = mk_now_usec() + HOUR_USEC;
 }
 
-static void step_done(struct mk_inst *i, void *mam)
+static void step_done(struct mk_inst *, void *mam)
 {
-	(void)i;
 	((struct mam *)mam)->is_deleting = false;
 }
 

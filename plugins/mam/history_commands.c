@@ -104,7 +104,7 @@ static bool add_conversation(void *listing, const struct entry *newest)
 	return false;
 }
 
-static int run_conversations(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+static int run_conversations(struct mk_inst *, struct mk_cmd *c, struct mk_store *st)
 {
 	const struct mk_jid *user = mk_cmd_arg_account(c, "user", st);
 	struct box_range newest = { .after = INT64_MIN,
@@ -115,7 +115,6 @@ static int run_conversations(struct mk_inst *i, struct mk_cmd *c, struct mk_stor
 	int64_t left = mk_cmd_arg_int(c, "limit", 100);
 	struct mk_arena *a = mk_store_arena(st);
 
-	(void)i;
 	if (user == NULL)
 		return -MK_ENOENT;
 	if (left < 1 || left > LIST_MAX)
@@ -148,12 +147,11 @@ static void add_room(void *listing, struct mk_str room)
 	mk_cmd_str(l->cmd, "room", mk_str_copy(mk_store_arena(l->st), room).p);
 }
 
-static bool add_rooms(struct mk_inst *giver, const void *fns, void *listing)
+static bool add_rooms(struct mk_inst *, const void *fns, void *listing)
 {
 	const struct mk_room_owners_svc *svc = fns;
 	struct listing *l = listing;
 
-	(void)giver;
 	l->err = svc->each_owned(l->st, mk_cmd_arg_jid(l->cmd, "user"), add_room, l);
 	return l->err == 0;
 }

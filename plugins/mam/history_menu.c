@@ -17,9 +17,8 @@ struct target {
 	const char *description;
 };
 
-static bool may(struct mk_inst *i, const struct mk_jid *asker)
+static bool may(struct mk_inst *i, const struct mk_jid *)
 {
-	(void)asker;
 	return ((const struct mam_conf *)mk_inst_conf(i))->user_deletion;
 }
 
@@ -61,9 +60,8 @@ static bool read_target(const struct mk_adhoc *h, struct mk_adhoc_call *c, struc
 	return out->description != NULL;
 }
 
-static bool note_found(void *is_found, const struct entry *e)
+static bool note_found(void *is_found, const struct entry *)
 {
-	(void)e;
 	*(bool *)is_found = true;
 	return false;
 }
@@ -95,13 +93,12 @@ static struct mk_json *arguments(const struct target *t)
 	return args;
 }
 
-static int run_delete(struct mk_inst *i, const struct mk_adhoc *h, struct mk_adhoc_call *c,
+static int run_delete(struct mk_inst *, const struct mk_adhoc *h, struct mk_adhoc_call *c,
 	struct mk_store *st)
 {
 	bool is_sure = false;
 	struct target t;
 
-	(void)i;
 	if (h->stage(c) == CHOOSE)
 		return choose(h, c);
 	if (!read_target(h, c, &t))
@@ -149,13 +146,12 @@ static int ask_for_days(const struct mk_adhoc *h, struct mk_adhoc_call *c, struc
 	return 0;
 }
 
-static int run_retention(struct mk_inst *i, const struct mk_adhoc *h, struct mk_adhoc_call *c,
+static int run_retention(struct mk_inst *, const struct mk_adhoc *h, struct mk_adhoc_call *c,
 	struct mk_store *st)
 {
 	struct target t;
 	int64_t days;
 
-	(void)i;
 	if (h->stage(c) == CHOOSE)
 		return choose(h, c);
 	if (!read_target(h, c, &t))

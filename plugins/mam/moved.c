@@ -452,7 +452,7 @@ static enum mk_store_status read_following(struct mk_store *st, struct moves *m,
 	return window_rows(st, owner_of(f->owner), m, &f->range, &w, &f->page);
 }
 
-int svc_following(struct mk_inst *i, struct mk_store *st, const struct mk_jid *owner,
+int svc_following(struct mk_inst *, struct mk_store *st, const struct mk_jid *owner,
 	const struct mk_archive_range *range, void (*fn)(void *arg, const struct mk_archive_entry *entry),
 	void *arg)
 {
@@ -464,7 +464,6 @@ int svc_following(struct mk_inst *i, struct mk_store *st, const struct mk_jid *o
 	struct mk_archive_entry entry;
 	enum mk_store_status s;
 
-	(void)i;
 	/* Most archives have no moves. They are read last, since one may be made during the first read. */
 	s = read_following(st, &(struct moves){ 0 }, &f);
 	if (s == MK_STORE_OK && is_clustered)

@@ -75,14 +75,12 @@ static void announce(struct mk_inst *i, int node, int64_t ms)
 		.name = CLOCK_MESSAGE, .node = node, .bytes = mk_strz(text) });
 }
 
-static void on_clock(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void on_clock(struct mk_inst *, const struct mk_cluster_msg *m, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
 	int64_t ms;
 	int r = mk_parse_int(m->bytes, 0, INT64_MAX / 2, &ms);
 
-	(void)i;
-	(void)e;
 	if (r == 0)
 		bound_raise(ms);
 	if (q != NULL)

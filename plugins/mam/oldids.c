@@ -273,9 +273,8 @@ enum mk_store_status id_find(struct mk_store *st, struct owner o, const char *te
 	return s;
 }
 
-int svc_find(struct mk_inst *i, struct mk_store *st, const struct mk_jid *owner, const char *id,
+int svc_find(struct mk_inst *, struct mk_store *st, const struct mk_jid *owner, const char *id,
 	int64_t *id_out)
 {
-	(void)i;
 	return mk_store_code(id_find(st, owner_of(owner), id, id_out));
 }

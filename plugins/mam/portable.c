@@ -69,7 +69,7 @@ static bool write_entry(void *arg, const struct entry *e)
 	return ++w->n < WRITTEN;
 }
 
-static int write(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, struct mk_portable *p)
+static int write(struct mk_inst *, struct mk_store *st, const struct mk_jid *user, struct mk_portable *p)
 {
 	struct place *at = mk_portable_state(p, sizeof *at);
 	struct box_range r = { .after = at->has_begun ? at->after : INT64_MIN, .before = INT64_MAX,
@@ -77,7 +77,6 @@ static int write(struct mk_inst *i, struct mk_store *st, const struct mk_jid *us
 	struct writing w = { st, owner_of(user), p, at, 0 };
 	int err = mk_store_code(box_each(st, w.owner, &r, write_entry, &w));
 
-	(void)i;
 	if (err < 0 || w.n == WRITTEN)
 		return err < 0 ? err : 1;
 	if (at->is_open)
@@ -371,12 +370,11 @@ static int import_prefs(struct mk_inst *i, struct mk_store *st, const struct mk_
 	return mk_store_code(s);
 }
 
-static int remove_prefs(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
-	const struct mk_elem *e, struct mk_portable *p)
+static int remove_prefs(struct mk_inst *, struct mk_store *st, const struct mk_jid *user,
+	const struct mk_elem *, struct mk_portable *p)
 {
 	const struct mk_value key[] = { mk_text(mk_jid_domain(user)), mk_text(mk_jid_local(user)) };
 
-	(void)i, (void)e;
 	mk_portable_took(p, 1);
 	return mk_portable_is_trial(p) ? 0 : mk_store_failure(mk_delete(st, &archive_prefs, key));
 }
@@ -409,14 +407,13 @@ static bool lacks_sender(struct mk_arena *a, struct owner o, const struct incomi
 	return here != NULL && mk_elem_attr(here, "from") == NULL && mk_elem_attr(m->message, "from") != NULL;
 }
 
-static int add_senders(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+static int add_senders(struct mk_inst *, struct mk_store *st, const struct mk_jid *user,
 	const struct mk_elem *e, struct mk_portable *p)
 {
 	struct batch b = batch_parse(mk_store_arena(st), user, e, p);
 	const struct owner o = owner_of(user);
 	enum mk_store_status s = batch_find(st, o, &b);
 
-	(void)i;
 	for (uint32_t k = 0; s == MK_STORE_OK && k < b.n; k++) {
 		if (!lacks_sender(mk_store_arena(st), o, &b.v[k]))
 			continue;
@@ -427,14 +424,13 @@ static int add_senders(struct mk_inst *i, struct mk_store *st, const struct mk_j
 	return mk_store_code(s);
 }
 
-static int compare(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, const struct mk_elem *e,
+static int compare(struct mk_inst *, struct mk_store *st, const struct mk_jid *user, const struct mk_elem *e,
 	struct mk_portable *p)
 {
 	struct mk_arena *a = mk_store_arena(st);
 	struct batch b = batch_parse(a, user, e, p);
 	int r = mk_store_code(batch_find(st, owner_of(user), &b));
 
-	(void)i;
 	for (uint32_t k = 0; r == 0 && k < b.n; k++) {
 		const struct incoming *m = &b.v[k];
 		const struct named *name = &b.names[k];

@@ -170,13 +170,12 @@ static void add_item(void *list, struct mk_str peer, int64_t days)
 	mk_elem_set_int(item, "days", days);
 }
 
-static int export_all(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+static int export_all(struct mk_inst *, struct mk_store *st, const struct mk_jid *user,
 	struct mk_portable *p)
 {
 	struct mk_elem *list = mk_elem_new(mk_store_arena(st), "retention", NS_RETENTION);
 	const int r = retention_each(st, user, add_item, list);
 
-	(void)i;
 	if (r == 0 && mk_elem_first(list) != NULL)
 		mk_portable_put(p, list);
 	return r;
@@ -204,13 +203,12 @@ static int import_one(struct mk_store *st, struct owner o, struct mk_str peer, i
 	return r;
 }
 
-static int import_all(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+static int import_all(struct mk_inst *, struct mk_store *st, const struct mk_jid *user,
 	const struct mk_elem *list, struct mk_portable *p)
 {
 	const struct owner o = owner_of(user);
 	int r = owner_is_room(o) && !mk_portable_is_trial(p) ? mk_removal_track(st, user) : 0;
 
-	(void)i;
 	for (const struct mk_elem *e = mk_elem_first(list); e != NULL && r == 0; e = mk_elem_next(e)) {
 		const char *address = mk_elem_attr(e, "jid");
 		struct mk_jid *peer = NULL;

@@ -76,11 +76,10 @@ enum mk_store_status room_prefs_erase(struct mk_store *st, const struct mk_jid *
 
 struct loading { struct prefs p; bool is_read; uint32_t forgotten; mk_ev_done_fn *then; };
 
-static void load_work(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_store *st, void *data)
+static void load_work(struct mk_inst *, struct mk_ev_stanza *ev, struct mk_store *st, void *data)
 {
 	struct loading *l = data;
 
-	(void)i;
 	l->is_read = prefs_read(st, ev->to, &l->p) == MK_STORE_OK;
 }
 
@@ -114,21 +113,19 @@ enum mk_verdict svc_load_prefs(struct mk_inst *i, struct mk_ev_stanza *ev, mk_ev
 
 /* ---- requests ---------------------------------------------------------------------------- */
 
-static int request_work(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
+static int request_work(struct mk_inst *, struct mk_iq_req *r, struct mk_store *st)
 {
 	struct prefs *p = *mk_iq_data(r);
 
-	(void)i;
 	return mk_store_code(mk_iq_is_set(r) ? prefs_write(st, mk_iq_to(r), p)
 		: prefs_read(st, mk_iq_to(r), p));
 }
 
-static void request_done(struct mk_inst *i, struct mk_iq_req *r, int err)
+static void request_done(struct mk_inst *, struct mk_iq_req *r, int err)
 {
 	struct prefs *p = *mk_iq_data(r);
 	struct mk_elem *answer = prefs_elem(mk_iq_arena(r), mk_elem_xmlns(mk_iq_payload(r)), p);
 
-	(void)i;
 	prefs_clear(p);
 	if (err == 0)
 		mk_iq_result(r, answer);

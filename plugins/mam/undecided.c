@@ -211,12 +211,11 @@ enum mk_store_status undecided_settle(struct mk_store *st, struct owner o)
 
 void undecided_expect(void) { appended++; }
 
-void undecided_step(struct mk_inst *i, struct mk_store *st)
+void undecided_step(struct mk_inst *, struct mk_store *st)
 {
 	struct mk_cursor owners = { .table = &archive_undecided, .first_of_partitions = true };
 	int n = 0;
 
-	(void)i;
 	if (is_empty(st))
 		return;
 	MK_EACH_ROW(row, st, &owners) {

@@ -106,18 +106,16 @@ static void room_said(struct mk_inst *i, const struct mk_room_message *m)
 		note(i, m->stanza, domain, m->author, m->room);
 }
 
-static void room_gone(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room)
+static void room_gone(struct mk_inst *, struct mk_store *st, const struct mk_jid *room)
 {
-	(void)i;
 	markers_delete(st, mk_claim_domain(room), mk_jid_bare(room), MK_STR_NONE);
 }
 
-static int erase_markers_to(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+static int erase_markers_to(struct mk_inst *, struct mk_store *st, const struct mk_jid *user,
 	struct mk_str domain)
 {
 	enum mk_store_status s = markers_delete(st, domain, mk_jid_bare(user), MK_STR_NONE);
 
-	(void)i;
 	return s == MK_STORE_OK || s == MK_STORE_NOTFOUND ? 0 : -MK_EIO;
 }
 
@@ -133,19 +131,17 @@ static int account_removed(struct mk_inst *i, struct mk_store *st, const struct 
 
 struct left { struct mk_jid *user, *room; };
 
-static void left_job(struct mk_inst *i, struct mk_store *st, void *data)
+static void left_job(struct mk_inst *, struct mk_store *st, void *data)
 {
 	const struct left *l = data;
 
-	(void)i;
 	markers_delete(st, mk_claim_domain(l->room), mk_jid_bare(l->room), mk_jid_bare(l->user));
 }
 
-static void left_done(struct mk_inst *i, void *data)
+static void left_done(struct mk_inst *, void *data)
 {
 	struct left *l = data;
 
-	(void)i;
 	mk_jid_unref(&l->user);
 	mk_jid_unref(&l->room);
 	mk_free(l);
@@ -200,13 +196,12 @@ static void look_at_room(struct mk_inst *i, struct mk_ev_stanza *ev)
 		.bytes = mk_elem_write(mk_turn_arena(), e) });
 }
 
-static void on_from_room(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *entity,
+static void on_from_room(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
 	struct mk_stanza *s;
 	struct mk_elem *e;
 
-	(void)entity;
 	if (q != NULL)
 		mk_cluster_answer(&q, -MK_EINVAL, MK_STR_NONE);
 	if (mk_elem_read(mk_turn_arena(), m->bytes, &e) < 0 || mk_stanza_from_elem(e, &s) < 0)
@@ -216,9 +211,8 @@ static void on_from_room(struct mk_inst *i, const struct mk_cluster_msg *m, stru
 	mk_stanza_unref(&s);
 }
 
-static bool is_marker_child(const struct mk_elem *e, void *arg)
+static bool is_marker_child(const struct mk_elem *e, void *)
 {
-	(void)arg;
 	return is_marker(e);
 }
 
@@ -306,48 +300,42 @@ static int job(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 	return 0;
 }
 
-static void done(struct mk_inst *i, struct mk_iq_req *r, int err)
+static void done(struct mk_inst *, struct mk_iq_req *r, int)
 {
 	struct query *q = *mk_iq_data(r);
 
-	(void)i, (void)err;
 	mk_jid_unref(&q->peer);
 }
 
-static void settle_job(struct mk_inst *i, struct mk_store *st, void *question)
+static void settle_job(struct mk_inst *, struct mk_store *st, void *)
 {
-	(void)i, (void)question;
 	markers_settle(st);
 }
 
-static void settle_done(struct mk_inst *i, void *question)
+static void settle_done(struct mk_inst *, void *question)
 {
 	struct mk_cluster_question *q = question;
 
-	(void)i;
 	mk_cluster_answer(&q, 0, MK_STR_NONE);
 }
 
-static void on_settle(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void on_settle(struct mk_inst *i, const struct mk_cluster_msg *, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
-	(void)m, (void)e;
 	if (q != NULL)
 		mk_job(i, settle_job, settle_done, q);
 }
 
 /* Without an answer, the query has what is written by now. */
-static void peer_settled(struct mk_inst *i, const struct mk_cluster_reply *replies, size_t n, void *data)
+static void peer_settled(struct mk_inst *, const struct mk_cluster_reply *, size_t, void *data)
 {
-	(void)i, (void)replies, (void)n;
 	mk_iq_job_then(((struct query *)data)->request, job, done);
 }
 
-static void region_answered(struct mk_inst *i, const struct mk_cluster_reply *replies, size_t n, void *data)
+static void region_answered(struct mk_inst *, const struct mk_cluster_reply *replies, size_t n, void *data)
 {
 	struct query *q = data;
 
-	(void)i;
 	if (n == 0 || replies->err < 0 ||
 	    mk_elem_read(mk_iq_arena(q->request), replies->bytes, &q->remote) < 0)
 		q->remote = NULL;

@@ -29,12 +29,11 @@ static bool import_marker(struct mk_inst *i, const struct mk_jid *from, const st
 	return true;
 }
 
-static int import(struct mk_inst *i, struct mk_store *st, const struct mk_jid *owner,
+static int import(struct mk_inst *i, struct mk_store *, const struct mk_jid *owner,
 	const struct mk_elem *all, struct mk_portable *p)
 {
 	const bool is_room = mk_claim_domain(owner).n != 0;
 
-	(void)st;
 	for (const struct mk_elem *e = mk_elem_first(all); e != NULL; e = mk_elem_next(e)) {
 		struct mk_jid *other = NULL;
 
@@ -50,23 +49,21 @@ static int import(struct mk_inst *i, struct mk_store *st, const struct mk_jid *o
 }
 
 /* An export has no markers. */
-static int write(struct mk_inst *i, struct mk_store *st, const struct mk_jid *owner, struct mk_portable *p)
+static int write(struct mk_inst *, struct mk_store *st, const struct mk_jid *owner, struct mk_portable *p)
 {
 	struct mk_elem *all = mk_elem_new(mk_store_arena(st), "markers", NS_SMART);
 	const int r = mk_portable_is_compared(p) ? mk_store_code(markers_list(st, owner, all)) : 0;
 
-	(void)i;
 	if (r == 0 && mk_elem_first(all) != NULL)
 		mk_portable_put(p, all);
 	return r;
 }
 
-static int remove_markers(struct mk_inst *i, struct mk_store *st, const struct mk_jid *owner,
+static int remove_markers(struct mk_inst *, struct mk_store *st, const struct mk_jid *owner,
 	const struct mk_elem *all, struct mk_portable *p)
 {
 	int r = 0;
 
-	(void)i;
 	for (const struct mk_elem *e = mk_elem_first(all); e != NULL && r == 0; e = mk_elem_next(e)) {
 		if (!mk_portable_is_trial(p))
 			r = mk_store_failure(marker_delete_listed(st, owner, e));
@@ -75,9 +72,8 @@ static int remove_markers(struct mk_inst *i, struct mk_store *st, const struct m
 	return r;
 }
 
-static int discard(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room, struct mk_portable *p)
+static int discard(struct mk_inst *, struct mk_store *st, const struct mk_jid *room, struct mk_portable *)
 {
-	(void)i, (void)p;
 	return mk_store_code(markers_delete(st, mk_claim_domain(room), mk_jid_bare(room), MK_STR_NONE));
 }
 

@@ -91,13 +91,12 @@ static enum mk_store_status count(struct mk_store *st, struct mk_str domain, str
 	return mk_count_rows(st, &marker_table, &partition, &r, out);
 }
 
-static int measure(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
+static int measure(struct mk_inst *, struct mk_store *st, const struct mk_jid *account,
 	struct mk_quota_amount *out)
 {
 	uint64_t n = 0;
 	enum mk_store_status s = markers_settle(st);
 
-	(void)i;
 	if (s == MK_STORE_OK)
 		s = count(st, mk_jid_domain(account), mk_jid_bare(account), &n);
 	out->count = (int64_t)n;
@@ -188,11 +187,10 @@ static void tidy_job(struct mk_inst *i, struct mk_store *st, void *data)
 	trim(i, st, &t->side);
 }
 
-static void tidy_done(struct mk_inst *i, void *data)
+static void tidy_done(struct mk_inst *, void *data)
 {
 	struct mk_arena *a = ((struct tidy *)data)->arena;
 
-	(void)i;
 	mk_arena_free(&a);
 }
 
@@ -338,12 +336,11 @@ enum mk_store_status marker_delete_listed(struct mk_store *st, const struct mk_j
 	return mk_delete_range(st, &marker_table, &partition, &r, NULL);
 }
 
-int marker_is_own(struct mk_store *st, const struct mk_value *row, const struct mk_jid *user)
+int marker_is_own(struct mk_store *, const struct mk_value *row, const struct mk_jid *)
 {
 	struct mk_jid *peer = NULL;
 	bool is_of_room = mk_jid_parse(mk_value_str(&row[PEER]), &peer) == 0 && mk_claim_domain(peer).n != 0;
 
-	(void)st, (void)user;
 	mk_jid_unref(&peer);
 	return !is_of_room;
 }

@@ -54,7 +54,7 @@ struct reading {
 	struct mk_str answer;          /* n 0: storage has failed               */
 };
 
-static void read_job(struct mk_inst *i, struct mk_store *st, void *data)
+static void read_job(struct mk_inst *, struct mk_store *st, void *data)
 {
 	struct reading *r = data;
 	struct mk_elem *answer = mk_elem_new(r->arena, "query", NS_SMART);
@@ -62,28 +62,25 @@ static void read_job(struct mk_inst *i, struct mk_store *st, void *data)
 		mk_strz(mk_elem_attr(r->asked, "thread")), mk_strz(mk_elem_attr(r->asked, "from")) };
 	int64_t since;
 
-	(void)i;
 	if (mk_parse_int(mk_strz(mk_elem_attr(r->asked, "since")), INT64_MIN, INT64_MAX, &since) == 0 &&
 	    markers_settle(st) == MK_STORE_OK && side_write(st, &s, since, answer) == MK_STORE_OK)
 		r->answer = mk_elem_write(r->arena, answer);
 }
 
-static void read_done(struct mk_inst *i, void *data)
+static void read_done(struct mk_inst *, void *data)
 {
 	struct reading *r = data;
 
-	(void)i;
 	mk_cluster_answer(&r->question, r->answer.n != 0 ? 0 : -MK_EIO, r->answer);
 	mk_arena_free(&r->arena);
 	mk_free(r);
 }
 
-static void on_read(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void on_read(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
 	struct reading *r;
 
-	(void)e;
 	if (q == NULL)
 		return;
 	r = mk_alloc(sizeof *r);

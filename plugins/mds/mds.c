@@ -21,7 +21,7 @@ static const struct mk_metric *const metrics[] = { &m_published, &m_failed, NULL
 static const struct mk_pubsub_option options[] = { { "access_model", "whitelist" },
 	{ "persist_items", "true" }, { "max_items", "max" }, { "send_last_published_item", "never" } };
 
-static void publish(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_store *st, void *data)
+static void publish(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_store *st, void *)
 {
 	struct mk_pubsub_item item = { .size = sizeof item, .id = mk_jid_full(mk_stanza_to(ev->stanza)),
 		.payload = mk_elem_child(mk_stanza_elem(ev->stanza), "displayed", NS),
@@ -32,16 +32,13 @@ static void publish(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_store 
 	int err = svc != NULL ? svc->publish(pi, st, user, NS, &item, options,
 		sizeof options / sizeof *options, NULL) : -MK_ECLOSED;
 
-	(void)data;
 	mk_metric_add(i, err < 0 ? FAILED : PUBLISHED, 1);
 	mk_jid_unref(&user);
 }
 
 /* Strips <displayed/>, which nobody else may see. */
-static enum mk_verdict strip(struct mk_inst *i, struct mk_ev_stanza *ev, void *data)
+static enum mk_verdict strip(struct mk_inst *, struct mk_ev_stanza *ev, void *)
 {
-	(void)i;
-	(void)data;
 	mk_ev_strip(ev, "displayed", NS, NULL);
 	return MK_NEXT;
 }
@@ -67,10 +64,9 @@ static bool is_gajim(const struct mk_jid *client)
 	return resource.n >= prefix.n && memcmp(resource.p, prefix.p, prefix.n) == 0;
 }
 
-static void offer(struct mk_inst *i, const struct mk_jid *about, const char *node, const struct mk_jid *asker,
+static void offer(struct mk_inst *i, const struct mk_jid *, const char *node, const struct mk_jid *asker,
 	struct mk_elem *query)
 {
-	(void)about;
 	if (node == NULL && !(asker != NULL && is_gajim(asker) && mk_workaround(i, &wa_gajim)))
 		mk_elem_set(mk_elem_add(query, "feature", NULL), "var", "urn:xmpp:mds:server-assist:0");
 }

@@ -65,9 +65,8 @@ static const char *change(const struct aff_rules *r, const char *room, const cha
 
 static const struct aff_rules usual = { .promotes = true, .most = 5 };
 
-static void test_one_owner(void **state)
+static void test_one_owner(void **)
 {
-	(void)state;
 	assert_null(change(&usual, "a=owner b=member", "c=member", "a=owner b=member c=member", "c=member"));
 	/* The old one is announced, too. */
 	assert_null(change(&usual, "a=owner b=member", "b=owner", "a=member b=owner", "a=member b=owner"));
@@ -75,9 +74,8 @@ static void test_one_owner(void **state)
 	assert_non_null(change(&usual, "a=owner b=member c=member", "b=owner c=owner", "", ""));
 }
 
-static void test_somebody_takes_the_place_of_the_owner(void **state)
+static void test_somebody_takes_the_place_of_the_owner(void **)
 {
-	(void)state;
 	/* Who is there longest. */
 	assert_null(change(&usual, "a=owner z=member b=member", "a=none", "b=member z=owner", "a=none z=owner"));
 	/* Then who has just come, then the owner who did not want to be one. */
@@ -86,22 +84,20 @@ static void test_somebody_takes_the_place_of_the_owner(void **state)
 	assert_null(change(&usual, "a=owner", "a=none", "", "a=none"));
 }
 
-static void test_the_last_owner_stays(void **state)
+static void test_the_last_owner_stays(void **)
 {
 	const struct aff_rules stays = { .most = 5 };
 
-	(void)state;
 	assert_string_equal(change(&stays, "a=owner b=member", "a=none", "", ""), "The room would be left without an owner");
 	assert_null(change(&stays, "a=owner b=member", "a=none b=owner", "b=owner", "a=none b=owner"));
 	assert_null(change(&stays, "a=owner", "a=none", "", "a=none"));
 }
 
-static void test_several_owners_and_none(void **state)
+static void test_several_owners_and_none(void **)
 {
 	const struct aff_rules several = { .several_owners = true, .promotes = true, .most = 5 };
 	const struct aff_rules equal = { .equal = true, .promotes = true, .most = 5 };
 
-	(void)state;
 	assert_null(change(&several, "a=owner b=member", "b=owner c=owner", "a=owner b=owner c=owner",
 		"b=owner c=owner"));
 	assert_null(change(&several, "a=owner b=owner c=member", "a=none", "b=owner c=member", "a=none"));
@@ -109,9 +105,8 @@ static void test_several_owners_and_none(void **state)
 	assert_null(change(&equal, "a=member b=member", "a=none", "b=member", "a=none"));
 }
 
-static void test_what_makes_no_sense(void **state)
+static void test_what_makes_no_sense(void **)
 {
-	(void)state;
 	assert_string_equal(change(&usual, "a=owner b=member", "b=member", "", ""), "The request would change nothing");
 	assert_string_equal(change(&usual, "a=owner", "b=none", "", ""), "The request would change nothing");
 	assert_string_equal(change(&usual, "a=owner", "b=member b=owner", "", ""),

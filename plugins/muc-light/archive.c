@@ -104,13 +104,12 @@ static int may_read(struct mk_inst *i, struct mk_store *st, const struct mk_jid 
 	return err;
 }
 
-static int is_owner(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
+static int is_owner(struct mk_inst *, struct mk_store *st, const struct mk_jid *room,
 	const struct mk_jid *user)
 {
 	struct room *r = NULL;
 	int result = room_read(st, room, &r, NULL);
 
-	(void)i;
 	if (r == NULL)
 		return result;
 	const struct occupant *who = affs_find(&r->occupants, user);

@@ -104,12 +104,11 @@ int blocked_list(struct mk_store *st, const struct mk_jid *service, const struct
 	return err;
 }
 
-static int get(struct mk_inst *i, struct mk_iq_req *q, struct mk_store *st)
+static int get(struct mk_inst *, struct mk_iq_req *q, struct mk_store *st)
 {
 	struct mk_elem *query = mk_elem_new(mk_iq_arena(q), "query", NS_BLOCKING);
 	int err = blocked_list(st, mk_iq_to(q), mk_iq_from(q), query);
 
-	(void)i;
 	if (err == 0)
 		mk_iq_result(q, query);
 	return err;
@@ -139,14 +138,13 @@ static bool read_item(struct mk_store *st, const struct mk_jid *service, const s
 	return true;
 }
 
-static int set(struct mk_inst *i, struct mk_iq_req *q, struct mk_store *st)
+static int set(struct mk_inst *, struct mk_iq_req *q, struct mk_store *st)
 {
 	struct mk_write *w = mk_arena_alloc(mk_store_arena(st), MOST * sizeof *w);
 	struct mk_rows rows = { 0 };
 	uint32_t n = 0, added = 0;
 	int err = mk_store_failure(read_list(st, mk_iq_to(q), mk_iq_from(q), &rows));
 
-	(void)i;
 	if (err < 0)
 		return err;
 	for (const struct mk_elem *e = mk_elem_first(mk_iq_payload(q)); e != NULL; e = mk_elem_next(e)) {

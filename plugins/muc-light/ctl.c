@@ -30,12 +30,10 @@ static void later_free(void *data)
 	mk_arena_free(&a);
 }
 
-static void later_tell(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *room, void *data)
+static void later_tell(struct mk_inst *i, struct mk_entity *, const struct mk_jid *, void *data)
 {
 	struct later *l = data;
 
-	(void)e;
-	(void)room;
 	tell_change(i, &l->wish, &l->outcome, NULL);
 	later_free(l);
 }

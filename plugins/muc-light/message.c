@@ -83,12 +83,11 @@ static enum mk_verdict refuse(struct mk_inst *i, struct mk_ev_stanza *ev, uint16
 	return mk_ev_refuse(ev, error, why);
 }
 
-static enum mk_verdict prefs_loaded(struct mk_inst *i, struct mk_ev_stanza *ev, void *data)
+static enum mk_verdict prefs_loaded(struct mk_inst *i, struct mk_ev_stanza *ev, void *)
 {
 	struct room *r = room_peek(mk_entity_find(ev->to));
 	const struct occupant *who = r != NULL ? affs_find(&r->occupants, ev->from) : NULL;
 
-	(void)data;
 	if (who == NULL)
 		return refuse(i, ev, MK_ERR_INTERNAL_SERVER_ERROR, "The room has changed. Please try again.");
 	return say(i, r, who, ev);

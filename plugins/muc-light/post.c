@@ -28,12 +28,11 @@ enum mk_verdict room_post_iq(struct mk_inst *i, struct room *r, struct mk_iq_req
 	return MK_DONE;
 }
 
-static int is_stored(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room)
+static int is_stored(struct mk_inst *, struct mk_store *st, const struct mk_jid *room)
 {
 	struct room *r = NULL;
 	int err = room_read(st, room, &r, NULL);
 
-	(void)i;
 	if (r == NULL)
 		return err;
 	room_unref(&r);

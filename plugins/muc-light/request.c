@@ -41,11 +41,10 @@ static void made(struct mk_inst *i, struct mk_iq_req *q, int err)
 		mk_iq_result(q, NULL);
 }
 
-enum mk_verdict wish_start(struct mk_inst *i, struct mk_iq_req *q, struct wish *w)
+enum mk_verdict wish_start(struct mk_inst *, struct mk_iq_req *q, struct wish *w)
 {
 	struct pending *p = mk_arena_alloc(mk_iq_arena(q), sizeof *p);
 
-	(void)i;
 	p->wish = w;
 	*mk_iq_data(q) = p;
 	return mk_iq_job_then(q, make, made);
@@ -115,15 +114,13 @@ static enum mk_verdict create(struct mk_inst *i, struct mk_iq_req *q, const stru
 	return refuse(i, q, MK_ERR_BAD_REQUEST, why);
 }
 
-enum mk_verdict room_create_iq(struct mk_inst *i, struct room *r, struct mk_iq_req *q)
+enum mk_verdict room_create_iq(struct mk_inst *i, struct room *, struct mk_iq_req *q)
 {
-	(void)r;
 	return mk_iq_is_set(q) ? create(i, q, mk_iq_to(q)) : MK_FAIL;
 }
 
-enum mk_verdict room_destroy_iq(struct mk_inst *i, struct room *r, struct mk_iq_req *q)
+enum mk_verdict room_destroy_iq(struct mk_inst *i, struct room *, struct mk_iq_req *q)
 {
-	(void)r;
 	return mk_iq_is_set(q) ? wish_start(i, q, wish_new(q, DESTROY, mk_iq_to(q))) : MK_FAIL;
 }
 

@@ -158,12 +158,11 @@ bool room_may_speak(struct mk_inst *i, struct mk_entity *e, const struct occupan
 
 /* ---- reading them -------------------------------------------------------------------- */
 
-bool room_is_needed(struct mk_inst *i, struct mk_entity *e, const struct mk_stanza *s)
+bool room_is_needed(struct mk_inst *, struct mk_entity *e, const struct mk_stanza *s)
 {
 	const struct place *p = mk_entity_slot_peek(e, place_slot);
 	enum mk_stanza_type type = mk_stanza_type(s);
 
-	(void)i;
 	if (p != NULL && p->room != NULL && p->room->version >= p->known)
 		return false;
 	return mk_stanza_kind(s) == MK_MESSAGE ? type != MK_TYPE_ERROR
@@ -171,12 +170,11 @@ bool room_is_needed(struct mk_inst *i, struct mk_entity *e, const struct mk_stan
 }
 
 int room_load(struct mk_inst *i, struct mk_store *st, const struct mk_jid *bare,
-	const struct mk_stanza *s, void **state_out)
+	const struct mk_stanza *, void **state_out)
 {
 	struct room *r = NULL;
 	int err = room_read(st, bare, &r, NULL);
 
-	(void)s;
 	mk_metric_add(i, err < 0 ? FAILED : LOADED, 1);
 	*state_out = r;
 	return err;
@@ -196,12 +194,11 @@ void room_loaded(struct mk_inst *i, struct mk_entity *e, void *state)
 #define CHANGED "changed"
 
 static void on_changed(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
-	struct mk_cluster_question *q)
+	struct mk_cluster_question *)
 {
 	struct place *p = e != NULL ? place_of(i, e) : NULL;
 	int64_t version;
 
-	(void)q;
 	if (p != NULL && mk_parse_int(m->bytes, 0, INT64_MAX, &version) == 0 && version > p->known)
 		p->known = version;
 }
@@ -227,11 +224,10 @@ static int was_reread(struct mk_inst *i, struct mk_reconcile *ev, void *data)
 }
 
 /* The room may have changed on another node. The cached one stays in use until storage answers. */
-static int reconcile(struct mk_inst *i, struct mk_reconcile *ev)
+static int reconcile(struct mk_inst *, struct mk_reconcile *ev)
 {
 	struct rereading *x;
 
-	(void)i;
 	if (room_peek(ev->entity) == NULL)
 		return 0;
 	x = mk_alloc(sizeof *x);

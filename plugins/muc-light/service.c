@@ -134,13 +134,12 @@ enum mk_verdict room_disco(struct mk_inst *i, struct room *r, struct mk_iq_req *
 
 /* The server names its services. */
 void host_items(struct mk_inst *i, const struct mk_jid *about, const char *node,
-	const struct mk_jid *asker, struct mk_elem *query)
+	const struct mk_jid *, struct mk_elem *query)
 {
 	const struct light_conf *c = mk_inst_conf(i);
 	struct mk_jid *service = NULL;
 	struct mk_elem *item;
 
-	(void)asker;
 	if (node != NULL || mk_claim_address(c->host, mk_jid_domain(about), &service) < 0)
 		return;
 	item = mk_elem_add(query, "item", NULL);

@@ -239,13 +239,12 @@ int rooms_all(struct mk_store *st, const struct mk_jid *service, struct mk_str a
 	return mk_store_failure(s);
 }
 
-int rooms_each(struct mk_inst *i, struct mk_store *st, struct mk_str domain,
+int rooms_each(struct mk_inst *, struct mk_store *st, struct mk_str domain,
 	int (*fn)(void *arg, struct mk_str room), void *arg)
 {
 	const struct mk_value key = mk_text(domain);
 	struct mk_cursor c = { .table = &room_table, .partition = &key };
 
-	(void)i;
 	MK_EACH_ROW(row, st, &c) {
 		const int r = fn(arg, mk_value_str(&row->v[R_ROOM]));
 

@@ -69,11 +69,10 @@ static void watch_deadline(struct room *r, uint32_t deadline)
 	a->over = mk_timer_start(r->inst, ticks > 0 ? ticks * TICK_MS : 0, over, r);
 }
 
-static void over(struct mk_inst *i, void *data)
+static void over(struct mk_inst *, void *data)
 {
 	struct room *r = data;
 
-	(void)i;
 	r->absence->over = NULL;
 	/* Backwards, because the last seat takes the place of one that is removed. */
 	for (uint32_t k = r->seats_n; k-- > 0;) {
@@ -174,13 +173,12 @@ static void note_answer(struct room *r, struct seat *s, int err, bool is_verifyi
 	}
 }
 
-static void answered(struct mk_inst *i, const struct mk_cluster_reply *replies, size_t n, void *data)
+static void answered(struct mk_inst *, const struct mk_cluster_reply *replies, size_t n, void *data)
 {
 	struct question *q = data;
 	struct room *r = n == 1 ? room_peek(mk_entity_find(q->room)) : NULL;
 	struct seat *s = r != NULL ? room_seat(r, q->client) : NULL;
 
-	(void)i;
 	/* With another `since`, the client has entered again or was marked after the question. */
 	if (s != NULL && s->since == q->since)
 		note_answer(r, s, replies[0].err, q->is_verifying);

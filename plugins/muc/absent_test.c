@@ -36,15 +36,14 @@ int64_t __wrap_mk_timer_left(const struct mk_timer *t);
 mk_usec __wrap_mk_now_usec(void);
 struct mk_arena *__wrap_mk_turn_arena(void);
 
-const void *__wrap_mk_inst_conf(const struct mk_inst *i) { (void)i; return &conf; }
-const char *__wrap_mk_domain_type(const struct mk_jid *j) { (void)j; return "people"; }
-bool __wrap_mk_cluster_is_open(const struct mk_jid *bare) { (void)bare; return is_online; }
-struct mk_entity *__wrap_mk_entity_find(const struct mk_jid *bare) { (void)bare; return NULL; }
+const void *__wrap_mk_inst_conf(const struct mk_inst *) { return &conf; }
+const char *__wrap_mk_domain_type(const struct mk_jid *) { return "people"; }
+bool __wrap_mk_cluster_is_open(const struct mk_jid *) { return is_online; }
+struct mk_entity *__wrap_mk_entity_find(const struct mk_jid *) { return NULL; }
 
-void __wrap_mk_cluster_ask(struct mk_inst *i, const struct mk_cluster_msg *m, int64_t limit_ms,
+void __wrap_mk_cluster_ask(struct mk_inst *, const struct mk_cluster_msg *m, int64_t,
 	void (*fn)(struct mk_inst *i, const struct mk_cluster_reply *replies, size_t n, void *data), void *data)
 {
-	(void)i, (void)limit_ms;
 	assert_string_equal(mk_jid_full(m->about), "bob@example.org");
 	assert_true(mk_str_eqz(m->bytes, "room@muc.example.org\nphone"));
 	questions++;
@@ -52,11 +51,10 @@ void __wrap_mk_cluster_ask(struct mk_inst *i, const struct mk_cluster_msg *m, in
 	done_data = data;
 }
 
-struct mk_timer *__wrap_mk_timer_start(struct mk_inst *i, int64_t delay_ms, mk_timer_fn *fn, void *data)
+struct mk_timer *__wrap_mk_timer_start(struct mk_inst *, int64_t delay_ms, mk_timer_fn *fn, void *data)
 {
 	struct mk_timer *t = mk_alloc(sizeof *t);
 
-	(void)i;
 	*t = (struct mk_timer){ delay_ms, fn, data };
 	for (int k = 0; k < 2; k++)
 		if (timers[k] == NULL)
@@ -81,37 +79,32 @@ mk_usec __wrap_mk_now_usec(void) { return now; }
 static struct mk_arena *arena;
 struct mk_arena *__wrap_mk_turn_arena(void) { return arena; }
 
-struct room *room_peek(const struct mk_entity *e) { (void)e; return &room; }
-struct seat *room_seat(const struct room *r, const struct mk_jid *full)
+struct room *room_peek(const struct mk_entity *) { return &room; }
+struct seat *room_seat(const struct room *r, const struct mk_jid *)
 {
-	(void)full;
 	return r->seats_n != 0 ? r->seats[0] : NULL;
 }
-struct mk_jid *occupant_address(const struct room *r, const struct occupant *o)
+struct mk_jid *occupant_address(const struct room *r, const struct occupant *)
 {
-	(void)o;
 	return mk_jid_ref(r->jid);
 }
-void watch_left(const struct room *r, const struct mk_jid *client, const char *nick,
-	enum mk_leave_reason reason, const struct mk_jid *actor)
+void watch_left(const struct room *, const struct mk_jid *, const char *,
+	enum mk_leave_reason, const struct mk_jid *)
 {
-	(void)r, (void)client, (void)nick, (void)reason, (void)actor;
 }
-void room_leave(struct room *r, struct seat *s) { (void)r, (void)s; }
-struct mk_stanza *presence_past(const struct mk_jid *address, bool is_own)
+void room_leave(struct room *, struct seat *) { }
+struct mk_stanza *presence_past(const struct mk_jid *address, bool)
 {
-	(void)is_own;
 	return mk_stanza_new(MK_PRESENCE, "unavailable", address, NULL);
 }
-void replica_client(struct room *r, struct occupant *o) { (void)r, (void)o; }
+void replica_client(struct room *, struct occupant *) { }
 bool cluster_lacks_node(void) { return false; }
 int64_t cluster_quiet_ms(void) { return quiet_ms; }
 int64_t recent_settled_id(void) { return 7; }
-void recent_send_presence(struct room *r, struct seat *s) { (void)r; shown += !s->is_absent; }
+void recent_send_presence(struct room *, struct seat *s) { shown += !s->is_absent; }
 
-void recent_send_messages(struct room *r, struct seat *s)
+void recent_send_messages(struct room *, struct seat *s)
 {
-	(void)r;
 	assert_false(s->is_absent);
 	assert_int_equal(s->since, 7);
 	heard++;
@@ -179,12 +172,11 @@ static void end(struct seat *s)
 	mk_jid_unref(&room.jid);
 }
 
-static void test_who_is_known_late_hears_what_was_said(void **state)
+static void test_who_is_known_late_hears_what_was_said(void **)
 {
 	struct seat *bob = bob_is_lost();
 	int64_t pause;
 
-	(void)state;
 	pause = time_passes(false);
 	time_passes(false);
 	assert_int_equal(questions, 0);
@@ -201,11 +193,10 @@ static void test_who_is_known_late_hears_what_was_said(void **state)
 	end(bob);
 }
 
-static void test_another_client_of_that_name_is_not_in_the_room(void **state)
+static void test_another_client_of_that_name_is_not_in_the_room(void **)
 {
 	struct seat *bob = bob_is_lost();
 
-	(void)state;
 	is_online = true;
 	for (int k = 1; k <= 3; k++) {
 		time_passes(false);
@@ -220,11 +211,10 @@ static void test_another_client_of_that_name_is_not_in_the_room(void **state)
 	end(bob);
 }
 
-static void test_a_client_that_left_unnoticed_is_removed_soon(void **state)
+static void test_a_client_that_left_unnoticed_is_removed_soon(void **)
 {
 	struct seat *bob = bob_is_in();
 
-	(void)state;
 	is_online = true;
 	absent_verify(&room);
 	answer(0);
@@ -237,11 +227,10 @@ static void test_a_client_that_left_unnoticed_is_removed_soon(void **state)
 	end(bob);
 }
 
-static void test_a_bounce_removes_nobody_just_after_a_node_failure(void **state)
+static void test_a_bounce_removes_nobody_just_after_a_node_failure(void **)
 {
 	struct seat *bob = bob_is_in();
 
-	(void)state;
 	is_online = true;
 	quiet_ms = INT64_MAX;
 	assert_false(absent_bounced(&room, bob));
@@ -254,8 +243,8 @@ static void test_a_bounce_removes_nobody_just_after_a_node_failure(void **state)
 	end(bob);
 }
 
-static int begin(void **state) { (void)state; arena = mk_arena_new(); return 0; }
-static int finish(void **state) { (void)state; mk_arena_free(&arena); return 0; }
+static int begin(void **) { arena = mk_arena_new(); return 0; }
+static int finish(void **) { mk_arena_free(&arena); return 0; }
 
 int main(void)
 {

@@ -352,11 +352,10 @@ static void work_end(struct work *w)
 	room_change_free(&c);
 }
 
-static int iq_write(struct mk_inst *i, struct mk_iq_req *q, struct mk_store *st)
+static int iq_write(struct mk_inst *, struct mk_iq_req *q, struct mk_store *st)
 {
 	struct work *w = *mk_iq_data(q);
 
-	(void)i;
 	w->err = write_change(w, st);
 	if (w->refusal != 0)
 		mk_iq_error(q, w->refusal, w->refusal_text);
@@ -398,12 +397,10 @@ enum mk_verdict room_change_iq(struct room *r, struct mk_iq_req *q, struct room_
 	return MK_DONE;
 }
 
-static void ev_write(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_store *st, void *data)
+static void ev_write(struct mk_inst *, struct mk_ev_stanza *, struct mk_store *st, void *data)
 {
 	struct work *w = data;
 
-	(void)i;
-	(void)ev;
 	w->err = write_change(w, st);
 }
 

@@ -33,14 +33,13 @@ static void say(struct text *t, int64_t id, const char *xml)
 		.author = "hag66@shakespeare.lit/pda", .role = 3, .affil = 4, .xml = mk_strz(xml) });
 }
 
-static void test_all_of_a_room_arrives(void **state)
+static void test_all_of_a_room_arrives(void **)
 {
 	struct mk_jid *pda = jid("hag66@shakespeare.lit/pda"), *home = jid("wiccarocks@shakespeare.lit/laptop");
 	const struct copied_client *x;
 	struct text t = { 0 };
 	struct copy c = { 0 };
 
-	(void)state;
 	text_add_begin(&t, 42);
 	text_add_head(&t, MK_STR("<room name='A Dark Cave\n'/>"), 20);
 	text_add_client(&t, &(struct copied_client){ .jid = pda, .nick = "third witch", .role = 3,
@@ -68,13 +67,12 @@ static void test_all_of_a_room_arrives(void **state)
 	mk_jid_unref(&home);
 }
 
-static void test_copies_share_equal_presence(void **state)
+static void test_copies_share_equal_presence(void **)
 {
 	struct mk_jid *pda = jid("hag66@shakespeare.lit/pda");
 	struct copy rooms[2] = { { 0 }, { 0 } };
 	struct text t = { 0 };
 
-	(void)state;
 	for (int k = 0; k < 2; k++) {
 		text_add_client(&t, &(struct copied_client){ .jid = pda, .nick = "n", .presence = "<p/>" });
 		hear(&rooms[k], &t);
@@ -86,13 +84,12 @@ static void test_copies_share_equal_presence(void **state)
 	mk_jid_unref(&pda);
 }
 
-static void test_what_a_merge_needs_survives_being_passed_on(void **state)
+static void test_what_a_merge_needs_survives_being_passed_on(void **)
 {
 	struct mk_jid *pda = jid("hag66@shakespeare.lit/pda");
 	struct copy first = { 0 }, c = { 0 };
 	struct text t = { 0 };
 
-	(void)state;
 	text_add_head(&t, MK_STR_NONE, 1);
 	text_add_stored(&t, MK_STR("<room/>"));
 	text_add_client(&t, &(struct copied_client){ .jid = pda, .nick = "a", .since = 77 });
@@ -119,12 +116,11 @@ static void test_what_a_merge_needs_survives_being_passed_on(void **state)
 	mk_jid_unref(&pda);
 }
 
-static void test_changed_nicknames_stay_until_they_are_settled(void **state)
+static void test_changed_nicknames_stay_until_they_are_settled(void **)
 {
 	struct copy c = { 0 };
 	struct text t = { 0 };
 
-	(void)state;
 	text_add_nick(&t, 1, MK_STR("first witch"));
 	text_add_changed(&t, 2, MK_STR("second witch"), 0);
 	hear(&c, &t);
@@ -135,13 +131,12 @@ static void test_changed_nicknames_stay_until_they_are_settled(void **state)
 	copy_clear(&c);
 }
 
-static void test_changes_follow(void **state)
+static void test_changes_follow(void **)
 {
 	struct mk_jid *pda = jid("hag66@shakespeare.lit/pda");
 	struct text t = { 0 };
 	struct copy c = { 0 };
 
-	(void)state;
 	text_add_head(&t, MK_STR_NONE, 3);
 	text_add_client(&t, &(struct copied_client){ .jid = pda, .nick = "a" });
 	text_add_client(&t, &(struct copied_client){ .jid = pda, .nick = "b" });
@@ -172,12 +167,11 @@ static void test_changes_follow(void **state)
 }
 
 /* Whoever sent it may not have heard that it was taken. */
-static void test_what_was_just_said_stays(void **state)
+static void test_what_was_just_said_stays(void **)
 {
 	struct text t = { 0 };
 	struct copy c = { 0 };
 
-	(void)state;
 	text_add_head(&t, MK_STR_NONE, 2);
 	for (int k = 1; k <= 10; k++)
 		text_add_message(&t, &(struct copied_message){ .id = k, .time_ms = 1000 * k, .source = k,
@@ -192,12 +186,11 @@ static void test_what_was_just_said_stays(void **state)
 }
 
 /* Nodes of two versions work together. */
-static void test_what_a_newer_version_adds_is_passed_over(void **state)
+static void test_what_a_newer_version_adds_is_passed_over(void **)
 {
 	struct mk_jid *pda = jid("a@b/c");
 	struct copy c = { 0 };
 
-	(void)state;
 	assert_int_equal(copy_read(&c, MK_STR("z 3 5\nkeyvalueh 1 0 more\n8c 5 10\na@b/c3 4 0 0 x\n")), 0);
 	assert_int_equal(c.most, 8);
 	assert_string_equal(copy_client(&c, pda)->nick, "x");
@@ -205,14 +198,13 @@ static void test_what_a_newer_version_adds_is_passed_over(void **state)
 	mk_jid_unref(&pda);
 }
 
-static void test_nonsense_is_refused(void **state)
+static void test_nonsense_is_refused(void **)
 {
 	static const char *const wrong[] = { "x", "h", "h 1\n1", "h 1 0\n", "h 1 9\n1", "hh 1 0\n1",
 		"h -1 0\n1", "h 99999999999 0\n", "h 1 0\nx", "c 0 0\n", "c 5 0\na@b/c", "c 5 9\na@b/c3 4 0 0 \n",
 		"c 1 10\n/3 4 0 0 x\n", "m 1 0\n1", "m 1 8\n11 2 3 4", "g 1 0\n/", "r 1 0\n-" };
 	struct copy c = { 0 };
 
-	(void)state;
 	for (size_t k = 0; k < sizeof wrong / sizeof *wrong; k++)
 		assert_int_equal(copy_read(&c, mk_strz(wrong[k])), -MK_EINVAL);
 	copy_clear(&c);

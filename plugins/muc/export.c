@@ -11,18 +11,16 @@
 
 enum { PEOPLE = 1000 }; /* in one element */
 
-static bool is_for_people(const struct mk_elem *e, void *arg)
+static bool is_for_people(const struct mk_elem *e, void *)
 {
-	(void)arg;
 	return !mk_elem_is(e, "value", NULL);
 }
 
 /* The affiliations and the password tell the same as these fields. */
-static bool is_redundant(const struct mk_elem *e, void *arg)
+static bool is_redundant(const struct mk_elem *e, void *)
 {
 	const char *var = mk_elem_attr(e, "var");
 
-	(void)arg;
 	return var == NULL || mk_streq(mk_elem_attr(e, "type"), "jid-multi") ||
 		mk_streq(var, "muc#roomconfig_passwordprotectedroom") ||
 		mk_streq(var, "allow_private_messages");

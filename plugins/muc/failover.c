@@ -263,11 +263,10 @@ static void send_again(struct room *r, int64_t id)
 			seat_send(r->seats[k], history_late(r, m));
 }
 
-static void forget_previous(struct mk_inst *i, void *data)
+static void forget_previous(struct mk_inst *, void *data)
 {
 	struct room_cluster *c = data;
 
-	(void)i;
 	c->previous_timer = NULL;
 	copy_free(&c->previous);
 }
@@ -359,9 +358,8 @@ static void *apply(struct mk_inst *i, const struct mk_replica_item *item)
 	return c;
 }
 
-static void discard(struct mk_inst *i, void *state)
+static void discard(struct mk_inst *, void *state)
 {
-	(void)i;
 	copy_free(&(struct copy *){ state });
 }
 
@@ -429,11 +427,10 @@ static void late(struct mk_inst *i, const struct mk_replica_item *item)
 }
 
 static void on_merge(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
-	struct mk_cluster_question *q)
+	struct mk_cluster_question *)
 {
 	struct copy *c;
 
-	(void)q;
 	if (m->about == NULL)
 		return;
 	c = copy_new(m->about);

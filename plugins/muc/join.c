@@ -159,9 +159,8 @@ static void tombstone_refuse(struct mk_inst *i, const struct mk_ev_stanza *ev, c
 }
 
 /* A room that needs no configuring, and lasts. */
-static void created(struct room *r, struct mk_ev_stanza *ev, struct room_change *c, int err)
+static void created(struct room *r, struct mk_ev_stanza *ev, struct room_change *, int err)
 {
-	(void)c;
 	if (r != NULL && err == 0)
 		enter(r, ev, true);
 	if (r != NULL)
@@ -323,11 +322,10 @@ struct nick_check {
 static mk_ev_done_fn nick_checked;
 
 /* Job. */
-static void check_nick(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_store *st, void *data)
+static void check_nick(struct mk_inst *, struct mk_ev_stanza *ev, struct mk_store *st, void *data)
 {
 	struct nick_check *k = data;
 
-	(void)i;
 	k->err = nicks_check(st, ev->to, mk_jid_resource(ev->to), ev->from, &k->is_taken);
 }
 

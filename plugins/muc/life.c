@@ -107,9 +107,8 @@ void room_loaded(struct mk_inst *i, struct mk_entity *e, struct loaded *l)
 /* Dino creates such rooms. Prosody's lock lasts as long. */
 enum { LOCK_MS = 5 * 60 * 1000, ANSWER_MS = 20 * 1000 };
 
-static void on_unlocked(struct mk_inst *i, const struct mk_stanza *answer, void *data)
+static void on_unlocked(struct mk_inst *i, const struct mk_stanza *answer, void *)
 {
-	(void)data;
 	if (answer != NULL && mk_stanza_type(answer) == MK_TYPE_ERROR)
 		mk_log(i, MK_INFO, "a new room can't take the default settings, and stays locked", "room=%s",
 			mk_jid_full(mk_stanza_from(answer)));

@@ -283,22 +283,20 @@ static void tell(struct mk_inst *i, struct mk_store *st, void *data)
 	mk_cluster_answer(&t->question, 0, part_write(a, &part));
 }
 
-static void told(struct mk_inst *i, void *data)
+static void told(struct mk_inst *, void *data)
 {
 	struct told *t = data;
 
-	(void)i;
 	if (t->question != NULL)
 		mk_cluster_answer(&t->question, -MK_ECLOSED, MK_STR_NONE);
 	mk_free(t);
 }
 
-void listing_asked(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+void listing_asked(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
 	struct told *t;
 
-	(void)e;
 	if (q == NULL)
 		return;
 	t = mk_alloc(sizeof *t + m->bytes.n);
@@ -463,12 +461,11 @@ static void region_part_send(struct mk_inst *i, struct mk_store *st, void *data)
 	mk_free(p.v);
 }
 
-static void region_part_free(struct mk_inst *i, void *data)
+static void region_part_free(struct mk_inst *, void *data)
 {
 	struct region_part *x = data;
 	struct mk_arena *a = x->arena;
 
-	(void)i;
 	if (x->question != NULL)
 		mk_cluster_answer(&x->question, -MK_ECLOSED, MK_STR_NONE);
 	mk_arena_free(&a);
@@ -487,14 +484,13 @@ static void region_nodes_answered(struct mk_inst *i, const struct mk_cluster_rep
 	mk_job(i, region_part_send, region_part_free, x);
 }
 
-void listing_region_asked(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+void listing_region_asked(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
 	struct mk_arena *a;
 	struct region_part *x;
 	char *bytes;
 
-	(void)e;
 	if (q == NULL)
 		return;
 	a = mk_arena_new();
@@ -598,14 +594,13 @@ static int list_rooms(struct mk_inst *i, struct mk_iq_req *q, struct mk_store *s
 	return 0;
 }
 
-static void nodes_answered(struct mk_inst *i, const struct mk_cluster_reply *replies, size_t n,
+static void nodes_answered(struct mk_inst *, const struct mk_cluster_reply *replies, size_t n,
 	void *data)
 {
 	struct mk_iq_req *q = data;
 	struct asked_page *ap;
 	char name[MK_CLUSTER_NAME];
 
-	(void)i;
 	if (replies == NULL)
 		return;                /* the core answers q, or has                */
 	ap = *mk_iq_data(q);

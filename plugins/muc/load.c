@@ -116,14 +116,13 @@ static int load_room(struct loaded *l, struct mk_inst *i, struct mk_store *st)
 	return err < 0 ? err : undecided_load(i, st, l);
 }
 
-int room_load(struct mk_inst *i, struct mk_store *st, const struct mk_jid *bare, const struct mk_stanza *s,
+int room_load(struct mk_inst *i, struct mk_store *st, const struct mk_jid *bare, const struct mk_stanza *,
 	void **state_out)
 {
 	struct loaded *l = mk_alloc(sizeof *l);
 	struct mk_str domain = mk_claim_domain(bare);
 	int err;
 
-	(void)s;
 	l->jid = mk_jid_ref(bare);
 	l->domain = mk_strndup(domain.p != NULL ? domain.p : "", domain.n);
 	err = load_room(l, i, st);

@@ -83,12 +83,11 @@ int nicks_of(struct mk_store *st, const struct mk_jid *address, const struct mk_
 	return 0;
 }
 
-int nicks_export(struct mk_inst *i, struct mk_store *st, const struct mk_jid *service, struct mk_portable *p)
+int nicks_export(struct mk_inst *, struct mk_store *st, const struct mk_jid *service, struct mk_portable *p)
 {
 	const struct mk_value domain = mk_text(mk_claim_domain(service));
 	struct mk_cursor c = { .table = &nicks_table, .partition = &domain };
 
-	(void)i;
 	MK_EACH_ROW(row, st, &c) {
 		struct mk_elem *e = mk_elem_new(mk_store_arena(st), "nickname", MK_NS_PORTABLE_SERVICE);
 
@@ -104,14 +103,13 @@ int nicks_export(struct mk_inst *i, struct mk_store *st, const struct mk_jid *se
 
 /* ---- registering --------------------------------------------------------------------------- */
 
-static int describe(struct mk_inst *i, struct mk_iq_req *q, struct mk_store *st)
+static int describe(struct mk_inst *, struct mk_iq_req *q, struct mk_store *st)
 {
 	struct mk_elem *query = mk_elem_new(mk_iq_arena(q), "query", NS_REGISTER), *x;
 	const char *host = mk_jid_full(mk_iq_to(q));
 	struct mk_str nick;
 	int err = nicks_of(st, mk_iq_to(q), mk_iq_from(q), &nick);
 
-	(void)i;
 	if (err < 0)
 		return err;
 	if (nick.n != 0) {
@@ -164,11 +162,10 @@ int nicks_set(struct mk_store *st, const struct mk_jid *service,
 }
 
 /* In q's data: the prepared nickname, or "" to have none any more. */
-static int write_nick(struct mk_inst *i, struct mk_iq_req *q, struct mk_store *st)
+static int write_nick(struct mk_inst *, struct mk_iq_req *q, struct mk_store *st)
 {
 	int err = nicks_set(st, mk_iq_to(q), mk_iq_from(q), mk_strz(*mk_iq_data(q)));
 
-	(void)i;
 	if (err == -MK_ECONFLICT)
 		mk_iq_error(q, MK_ERR_CONFLICT, NICK_TAKEN_TEXT);
 	else if (err == 0)

@@ -31,9 +31,8 @@ static int place(struct mk_inst *i, struct mk_iq_req *q, struct mk_store *st)
 	return 0;
 }
 
-enum mk_verdict placement_iq(struct mk_inst *i, struct mk_iq_req *q, bool room_exists)
+enum mk_verdict placement_iq(struct mk_inst *, struct mk_iq_req *q, bool room_exists)
 {
-	(void)i;
 	if (!room_exists)
 		return mk_iq_job(q, place);
 	mk_iq_result(q, NULL);

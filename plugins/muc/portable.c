@@ -414,9 +414,8 @@ static int remove_gone(struct mk_inst *i, struct mk_store *st, const struct mk_j
 
 /* ---- at the room's home ------------------------------------------------------------------------------- */
 
-static void made(struct room *r, struct mk_iq_req *q, struct room_change *c, int err)
+static void made(struct room *r, struct mk_iq_req *q, struct room_change *, int err)
 {
-	(void)c;
 	if (err == 0)
 		mk_iq_result(q, NULL);
 	/* The next entry loads the room from storage, with the last messages of its archive. */
@@ -455,9 +454,8 @@ static void take_subject(struct room_change *c, const struct mk_elem *subject)
 	mk_parse_int(mk_strz(mk_elem_attr(subject, "time")), 0, INT64_MAX, &c->time_ms);
 }
 
-static void subject_set(struct room *r, struct mk_iq_req *q, struct room_change *c, int err)
+static void subject_set(struct room *, struct mk_iq_req *q, struct room_change *, int err)
 {
-	(void)r, (void)c;
 	if (err == 0)
 		mk_iq_result(q, NULL);
 }
@@ -480,9 +478,8 @@ enum mk_verdict unload_iq(struct room *r, struct mk_iq_req *q)
 	return MK_DONE;
 }
 
-static void discarded(struct room *r, struct mk_iq_req *q, struct room_change *c, int err)
+static void discarded(struct room *r, struct mk_iq_req *q, struct room_change *, int err)
 {
-	(void)c;
 	if (err < 0)
 		return;
 	if (mk_elem_attr(mk_iq_payload(q), "in-use") == NULL)

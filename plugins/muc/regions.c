@@ -12,13 +12,12 @@ enum { ANSWER_MS = 30 * 1000 };
 
 struct question { struct mk_jid *room, *client; int64_t since; };
 
-static void answered(struct mk_inst *i, const struct mk_cluster_reply *replies, size_t n, void *data)
+static void answered(struct mk_inst *, const struct mk_cluster_reply *replies, size_t n, void *data)
 {
 	struct question *q = data;
 	struct room *r = n == 1 && replies[0].err == -MK_EAGAIN ? room_peek(mk_entity_find(q->room)) : NULL;
 	struct seat *s = r != NULL ? room_seat(r, q->client) : NULL;
 
-	(void)i;
 	if (s != NULL && s->since == q->since)
 		presence_gone(r, s);
 	mk_jid_unref(&q->room);

@@ -109,11 +109,10 @@ static bool apply(struct room *r, void *state)
 
 /* ---- reading ------------------------------------------------------------------------- */
 
-static void retry(struct mk_inst *i, void *data)
+static void retry(struct mk_inst *, void *data)
 {
 	struct room *r = data;
 
-	(void)i;
 	r->cluster->reload_timer = NULL;
 	reload_start(r);
 }

@@ -38,14 +38,12 @@ static void forget_in_temporary_rooms(struct mk_inst *i, struct mk_str key)
 	mk_jid_unref(&user);
 }
 
-static void affil_forget(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
-	struct mk_cluster_question *q)
+static void affil_forget(struct mk_inst *, const struct mk_cluster_msg *m, struct mk_entity *e,
+	struct mk_cluster_question *)
 {
 	struct room *r = room_peek(e);
 	struct mk_jid *user = NULL;
 
-	(void)i;
-	(void)q;
 	if (r != NULL && mk_jid_parse(m->bytes, &user) == 0)
 		forget_in(r, user);
 	mk_jid_unref(&user);
@@ -143,14 +141,13 @@ static void on_rights_changed(struct mk_inst *i, const struct mk_rights_change *
 	}
 }
 
-static int erase_hats_of_room(struct mk_inst *i, struct mk_store *st, const struct mk_rights_change *c,
+static int erase_hats_of_room(struct mk_inst *, struct mk_store *st, const struct mk_rights_change *c,
 	const struct mk_row *found)
 {
 	enum mk_store_status s = MK_STORE_CONFLICT;
 	struct mk_value v[R_COLUMNS];
 	struct mk_row row;
 
-	(void)i;
 	MK_UPDATE(&room_table, mk_value_str(&found->v[1]), MK_STR_NONE, s == MK_STORE_CONFLICT) {
 		struct hats *hats;
 

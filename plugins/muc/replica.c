@@ -85,13 +85,12 @@ static void write_room(struct writer *w)
 	}
 }
 
-void replica_write(struct mk_inst *i, struct mk_replica *replica, void *data, bool is_full)
+void replica_write(struct mk_inst *, struct mk_replica *, void *data, bool is_full)
 {
 	struct room *r = data;
 	struct room_cluster *c = r->cluster;
 	struct writer w = { r, &c->unsent, is_full || c->needs_full, true };
 
-	(void)i, (void)replica;
 	if (w.is_put) {
 		text_free(&c->unsent);
 		write_room(&w);

@@ -3,12 +3,11 @@
  */
 #include "room.h"
 
-struct room_change *room_change_new(const struct room *r)
+struct room_change *room_change_new(const struct room *)
 {
 	struct mk_arena *a = mk_arena_new();
 	struct room_change *c = mk_arena_alloc(a, sizeof *c);
 
-	(void)r;
 	c->arena = a;
 	c->time_ms = mk_wall_ms();
 	return c;

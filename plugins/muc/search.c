@@ -109,23 +109,21 @@ static void report_send(struct mk_inst *i, struct mk_store *st, void *data)
 		mk_cluster_answer(&r->question, 0, text);
 }
 
-static void report_free(struct mk_inst *i, void *data)
+static void report_free(struct mk_inst *, void *data)
 {
 	struct report *r = data;
 
-	(void)i;
 	if (r->question != NULL)
 		mk_cluster_answer(&r->question, -MK_ECLOSED, MK_STR_NONE);
 	mk_free(r->domain);
 	mk_free(r);
 }
 
-void channels_asked(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+void channels_asked(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
 	struct report *r;
 
-	(void)e;
 	if (q == NULL)
 		return;
 	r = mk_alloc(sizeof *r);
@@ -245,13 +243,12 @@ static void region_add_stored(void *arg, const struct channel *stored)
 }
 
 /* Job. */
-static void region_report_send(struct mk_inst *i, struct mk_store *st, void *data)
+static void region_report_send(struct mk_inst *, struct mk_store *st, void *data)
 {
 	struct region_report *r = data;
 	const char *last = NULL;
 	int more = 1;
 
-	(void)i;
 	sort_by_address(&r->open);
 	for (uint32_t k = 0; k < r->open.n; k++)
 		if (!r->open.v[k].is_stored)
@@ -265,12 +262,11 @@ static void region_report_send(struct mk_inst *i, struct mk_store *st, void *dat
 		more == 0 ? channels_write(&r->all) : MK_STR_NONE);
 }
 
-static void region_report_free(struct mk_inst *i, void *data)
+static void region_report_free(struct mk_inst *, void *data)
 {
 	struct region_report *r = data;
 	struct mk_arena *a = r->all.arena;
 
-	(void)i;
 	if (r->question != NULL)
 		mk_cluster_answer(&r->question, -MK_ECLOSED, MK_STR_NONE);
 	mk_arena_free(&a);
@@ -290,13 +286,12 @@ static void region_on_reports(struct mk_inst *i, const struct mk_cluster_reply *
 	mk_job(i, region_report_send, region_report_free, r);
 }
 
-void channels_region_asked(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+void channels_region_asked(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
 	struct region_report *r;
 	struct mk_arena *a;
 
-	(void)e;
 	if (q == NULL)
 		return;
 	a = mk_arena_new();
@@ -344,12 +339,11 @@ static int read_reports(struct search *s)
 }
 
 /* Job. */
-static int search_batch(struct mk_inst *i, struct mk_iq_req *q, struct mk_store *st)
+static int search_batch(struct mk_inst *, struct mk_iq_req *q, struct mk_store *st)
 {
 	struct search *s = *mk_iq_data(q);
 	int r;
 
-	(void)i;
 	s->scratch = mk_store_arena(st);
 	r = s->reports != NULL ? read_reports(s) : 0;
 	if (r == 0)
@@ -362,11 +356,10 @@ static int search_batch(struct mk_inst *i, struct mk_iq_req *q, struct mk_store 
 	return r < 0 ? r : 0;
 }
 
-static void batch_done(struct mk_inst *i, struct mk_iq_req *q, int err)
+static void batch_done(struct mk_inst *, struct mk_iq_req *q, int err)
 {
 	const struct search *s = *mk_iq_data(q);
 
-	(void)i;
 	if (err < 0)                   /* the core answers                      */
 		return;
 	if (s->result != NULL)

@@ -357,10 +357,9 @@ void selfping_reconcile(struct mk_inst *i, const struct mk_reconcile *ev)
 
 /* ---- to another process -------------------------------------------------------------- */
 
-static int visits_pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_session *s,
+static int visits_pack(struct mk_inst *, const struct mk_entity *, const struct mk_session *,
 	const void *data, struct mk_pack *p)
 {
-	(void)i, (void)e, (void)s;
 	for (const struct visit *v = ((const struct visits *)data)->first; v != NULL; v = v->next) {
 		mk_pack_jid(p, v->address);
 		mk_pack_int(p, v->is_out);
@@ -369,12 +368,11 @@ static int visits_pack(struct mk_inst *i, const struct mk_entity *e, const struc
 	return 0;
 }
 
-static int visits_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *s, void *data,
-	struct mk_unpack *u, uint32_t version)
+static int visits_unpack(struct mk_inst *i, struct mk_entity *, struct mk_session *s, void *,
+	struct mk_unpack *u, uint32_t)
 {
 	struct mk_jid *address;
 
-	(void)e, (void)data, (void)version;
 	while ((address = mk_unpack_jid(u)) != NULL) {
 		struct visit *v = visit_get(s, address);
 

@@ -20,11 +20,10 @@ static void write_spoken(struct mk_inst *i, struct mk_store *st, void *data)
 		mk_metric_add(i, FAILED, 1);
 }
 
-static void spoken_written(struct mk_inst *i, void *data)
+static void spoken_written(struct mk_inst *, void *data)
 {
 	struct mk_arena *a = ((struct spoken *)data)->arena;
 
-	(void)i;
 	mk_arena_free(&a);
 }
 

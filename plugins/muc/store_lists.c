@@ -15,13 +15,12 @@ struct mk_str store_name(struct mk_inst *i, struct mk_store *st, const struct mk
 	return value_text(&row.v[R_name]);
 }
 
-int store_has_room(struct mk_inst *i, struct mk_store *st, const struct mk_jid *jid)
+int store_has_room(struct mk_inst *, struct mk_store *st, const struct mk_jid *jid)
 {
 	const struct mk_value key[2] = { mk_text(mk_claim_domain(jid)), mk_textz(mk_jid_full(jid)) };
 	struct mk_row row;
 	enum mk_store_status s = mk_get(st, &room_table, key, &row);
 
-	(void)i;
 	return s == MK_STORE_OK ? 1 : mk_store_failure(s);
 }
 

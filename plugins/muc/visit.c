@@ -72,9 +72,8 @@ static uint16_t show_reader(struct room *r, const struct mk_jid *who, struct vie
 	return room_allows(r, who, RIGHT_READ) ? 0 : MK_ERR_FORBIDDEN;
 }
 
-static uint16_t show_owner(struct room *r, const struct mk_jid *who, struct view *v)
+static uint16_t show_owner(struct room *r, const struct mk_jid *who, struct view *)
 {
-	(void)v;
 	return room_affil(r, who) == AFFIL_OWNER ? 0 : MK_ERR_FORBIDDEN;
 }
 
@@ -97,9 +96,8 @@ static uint16_t show_invitation(struct room *r, const struct mk_jid *who, struct
 	return 0;
 }
 
-static uint16_t show_listed(struct room *r, const struct mk_jid *who, struct view *v)
+static uint16_t show_listed(struct room *r, const struct mk_jid *who, struct view *)
 {
-	(void)v;
 	return r->conf.is_public || room_allows(r, who, RIGHT_OCCUPANTS) ? 0 : MK_ERR_ITEM_NOT_FOUND;
 }
 

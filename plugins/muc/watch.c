@@ -91,11 +91,10 @@ void watch_left(const struct room *r, const struct mk_jid *client, const char *n
 
 struct room_search { const struct mk_jid *address; bool is_found; };
 
-static bool match_service(struct mk_inst *giver, const void *fns, void *arg)
+static bool match_service(struct mk_inst *giver, const void *, void *arg)
 {
 	struct room_search *x = arg;
 
-	(void)fns;
 	x->is_found = mk_claim_is_of(giver, x->address);
 	return !x->is_found;
 }

@@ -5,9 +5,8 @@
 
 #include <meerkat/probe.h>
 
-static void on_answer(struct mk_inst *i, const struct mk_names_answer *a, void *call)
+static void on_answer(struct mk_inst *, const struct mk_names_answer *a, void *call)
 {
-	(void)i;
 	mk_probe_reply(call, a->status == MK_NAMES_FORGED || a->status == MK_NAMES_NO_ANSWER ? a->why : "");
 }
 
@@ -22,12 +21,11 @@ static void look_up(struct mk_inst *i, struct mk_probe_call *call, const char *d
 		mk_probe_reply(call, "the plugin is stopping");
 }
 
-static void domain_health(struct mk_inst *i, struct mk_check *c, const struct mk_jid *domain,
-	struct mk_store *st)
+static void domain_health(struct mk_inst *, struct mk_check *c, const struct mk_jid *domain,
+	struct mk_store *)
 {
 	const char *fault;
 
-	(void)i, (void)st;
 	if (!mk_check_may_probe(c))
 		return;
 	fault = mk_probe_on_worker(c, look_up, mk_jid_full(domain));
@@ -41,9 +39,8 @@ static void domain_health(struct mk_inst *i, struct mk_check *c, const struct mk
 			"federation's resolver fails: %s", fault != NULL ? fault : "no answer in time");
 }
 
-static void health(struct mk_inst *i, struct mk_check *c, struct mk_store *st)
+static void health(struct mk_inst *i, struct mk_check *c, struct mk_store *)
 {
-	(void)st;
 	if (resolver_lacks_anchor(mk_inst_conf(i)))
 		mk_check_report(c, MK_CHECK_WARNING, "resolver", "names",
 			"install dns-root-data, or set names.trust_anchor",

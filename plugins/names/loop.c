@@ -124,12 +124,11 @@ static void go_on(struct place *p)
 	place_free(p);
 }
 
-static void on_ready(evutil_socket_t fd, short what, void *arg)
+static void on_ready(evutil_socket_t, short, void *arg)
 {
 	struct loop *l = arg;
 	struct place *p;
 
-	(void)fd, (void)what;
 	while ((p = place_pop(&l->ready)) != NULL)
 		go_on(p);
 	begin_next(l);
@@ -146,13 +145,12 @@ static void make_ready(struct place *p)
 
 /* ---- questions --------------------------------------------------------------------- */
 
-static void on_answer(void *arg, int rcode, void *packet, int n, int security, char *why, int limited)
+static void on_answer(void *arg, int rcode, void *packet, int n, int security, char *why, int)
 {
 	struct query *q = arg;
 	struct lookup *l = q->lookup;
 	int r;
 
-	(void)limited;
 	if (rcode == 0 && !l->place->loop->is_asking)
 		l->place->loop->has_answers = true;
 	q->is_proved = security == 2;
@@ -199,11 +197,10 @@ static void cancel(struct place *p, bool only_srv)
 
 /* SRV records get half of the time, so that the domain's own address can still be looked up. At the end,
  * what is known may be enough. */
-static void on_late(evutil_socket_t fd, short what, void *arg)
+static void on_late(evutil_socket_t, short, void *arg)
 {
 	struct place *p = arg;
 
-	(void)fd, (void)what;
 	p->loop->has_late_queries = true;
 	if (!p->is_halfway) {
 		p->is_halfway = true;
@@ -291,7 +288,7 @@ static void replace_resolver(struct loop *l, struct resolver *next)
 	resolver_free(&old);
 }
 
-static void on_woken(evutil_socket_t fd, short what, void *arg)
+static void on_woken(evutil_socket_t fd, short, void *arg)
 {
 	struct loop *l = arg;
 	struct resolver *next_resolver;
@@ -299,7 +296,6 @@ static void on_woken(evutil_socket_t fd, short what, void *arg)
 	uint64_t n;
 	bool stops;
 
-	(void)what;
 	(void)!read(fd, &n, sizeof n);
 	pthread_mutex_lock(&l->lock);
 	r = l->asked;
@@ -384,11 +380,10 @@ void loop_refresh(struct loop *l, const struct settings *s)
 
 /* ---- start and stop ---------------------------------------------------------------- */
 
-static bool give_up(struct mk_map_node *n, void *arg)
+static bool give_up(struct mk_map_node *n, void *)
 {
 	struct place *p = MK_CONTAINER(n, struct place, by_key.node);
 
-	(void)arg;
 	refuse(p->requests, MK_NAMES_STOPPED, "The server stops to look up names.");
 	place_free(p);
 	return true;

@@ -57,7 +57,7 @@ static const char *address_of(struct mk_arena *a, struct mk_str domain)
 		? text : NULL;
 }
 
-static void find(struct mk_inst *i, struct mk_inst *asker, struct mk_str domain, const char *service,
+static void find(struct mk_inst *, struct mk_inst *asker, struct mk_str domain, const char *service,
 	void (*done)(struct mk_inst *asker, const struct mk_names_answer *a, void *data), void *data)
 {
 	struct caller *c = mk_alloc(sizeof *c);
@@ -69,7 +69,6 @@ static void find(struct mk_inst *i, struct mk_inst *asker, struct mk_str domain,
 	const char *address;
 	char ascii[254];
 
-	(void)i;
 	*c = (struct caller){ done, data };
 	address = address_of(mk_turn_arena(), domain);
 	if (address == NULL && mk_domain_ascii(domain, ascii) > 0) {
@@ -160,17 +159,15 @@ static int check(const struct mk_conf_view *v, struct mk_diag *d)
 
 static void forget(struct mk_inst *i) { loop_renew(loop, mk_inst_conf(i)); }
 
-static void refresh(struct mk_inst *i, struct mk_store *st)
+static void refresh(struct mk_inst *i, struct mk_store *)
 {
-	(void)st;
 	loop_refresh(loop, mk_inst_conf(i));
 }
 
-static int reload(struct mk_inst *i, const void *conf, struct mk_diag *d)
+static int reload(struct mk_inst *, const void *conf, struct mk_diag *d)
 {
 	int r = loop_renew(loop, conf);
 
-	(void)i;
 	if (r < 0)
 		mk_diag_add(d, "names: the resolver can't be set up with these settings; see the log");
 	return r;
@@ -190,9 +187,8 @@ static int start(struct mk_inst *i)
 	return r < 0 ? r : mk_service_offer(i, "names", 1, &svc);
 }
 
-static void stop(struct mk_inst *i)
+static void stop(struct mk_inst *)
 {
-	(void)i;
 	loop_stop(&loop);
 }
 

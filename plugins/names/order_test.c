@@ -45,7 +45,7 @@ static unsigned read_targets(const char *text, struct target *t, char *names)
 	return n;
 }
 
-static void test_targets_by_priority_and_weight(void **state)
+static void test_targets_by_priority_and_weight(void **)
 {
 	static const struct row rows[] = {
 		{ "a:20:0 b:10:0 c:30:0", "bac", { 0 } },
@@ -59,7 +59,6 @@ static void test_targets_by_priority_and_weight(void **state)
 		{ "", "", { 0 } },
 	};
 
-	(void)state;
 	for (size_t k = 0; k < sizeof rows / sizeof *rows; k++) {
 		struct target t[8];
 		char names[16], order[9] = "";
@@ -73,7 +72,7 @@ static void test_targets_by_priority_and_weight(void **state)
 	}
 }
 
-static void test_addresses_of_both_kinds_in_turns(void **state)
+static void test_addresses_of_both_kinds_in_turns(void **)
 {
 	struct record six[] = { { .address = "::1" }, { .address = "::2" }, { .address = "::3" } };
 	struct record four[] = { { .address = "192.0.2.1" }, { .address = "192.0.2.2" } };
@@ -81,7 +80,6 @@ static void test_addresses_of_both_kinds_in_turns(void **state)
 	static const char *const both[] = { "::1", "192.0.2.1", "::2", "192.0.2.2", "::3" };
 	const char *out[5];
 
-	(void)state;
 	order_addresses(&v6, &v4, out);
 	for (int k = 0; k < 5; k++)
 		assert_string_equal(out[k], both[k]);

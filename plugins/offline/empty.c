@@ -27,9 +27,8 @@ void empty_forget(const struct mk_jid *account)
 		mk_entity_slot_clear(e, slot);
 }
 
-static void forget_note(struct mk_inst *i, struct mk_entity *e, bool is_named)
+static void forget_note(struct mk_inst *, struct mk_entity *e, bool)
 {
-	(void)i, (void)is_named;
 	mk_entity_slot_clear(e, slot);
 }
 

@@ -187,7 +187,7 @@ static enum mk_verdict append(struct mk_inst *i, struct mk_ev_stanza *ev, struct
 	return MK_DONE;
 }
 
-int keep_put(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account, int64_t uid,
+int keep_put(struct mk_inst *, struct mk_store *st, const struct mk_jid *account, int64_t uid,
 	const struct mk_elem *message)
 {
 	const struct mk_value row[COLUMNS] = { mk_text(mk_jid_domain(account)),
@@ -195,7 +195,6 @@ int keep_put(struct mk_inst *i, struct mk_store *st, const struct mk_jid *accoun
 		mk_text(mk_elem_write(mk_store_arena(st), message)) };
 	enum mk_store_status s = mk_put(st, &offline_message, row, MK_ANY);
 
-	(void)i;
 	return s == MK_STORE_OK ? 0 : -MK_EAGAIN;
 }
 
@@ -371,11 +370,10 @@ static bool unchecked_work(struct mk_inst *i, struct mk_store *st, void *data)
 	return true;
 }
 
-static void unchecked_free(struct mk_inst *i, void *data)
+static void unchecked_free(struct mk_inst *, void *data)
 {
 	struct unchecked *u = data;
 
-	(void)i;
 	unchecked_count--;
 	mk_jid_unref(&u->user);
 	mk_jid_unref(&u->sender);

@@ -211,7 +211,7 @@ static bool take_text(struct mk_str *v, uint32_t *n, struct mk_str text)
 	return false;
 }
 
-static int remove_messages(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+static int remove_messages(struct mk_inst *, struct mk_store *st, const struct mk_jid *user,
 	const struct mk_elem *e, struct mk_portable *p)
 {
 	struct mk_value partition[] = { mk_text(mk_jid_domain(user)), mk_text(mk_jid_local(user)) };
@@ -221,7 +221,6 @@ static int remove_messages(struct mk_inst *i, struct mk_store *st, const struct 
 	struct mk_str *gone;
 	uint32_t n = count_children(e);
 
-	(void)i;
 	gone = mk_arena_alloc(a, (n + 1) * sizeof *gone);
 	n = 0;
 	for (const struct mk_elem *m = mk_elem_first(e); m != NULL; m = mk_elem_next(m))

@@ -58,19 +58,17 @@ void retract_later(const struct mk_ev_stanza *ev)
 		mk_retraction_postpone(ev, &r, MK_IN_OFFLINE);
 }
 
-static enum mk_verdict retract_now(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_store *st)
+static enum mk_verdict retract_now(struct mk_inst *, struct mk_ev_stanza *ev, struct mk_store *st)
 {
 	const struct mk_retraction r = retraction_of(ev);
 
-	(void)i;
 	if (mk_retraction_is_enabled(&r) && retract_stored(st, &r) > MK_STORE_NOTFOUND)
 		retract_later(ev);
 	return MK_NEXT;
 }
 
-static enum mk_verdict on_failed(struct mk_inst *i, struct mk_ev_stanza *ev)
+static enum mk_verdict on_failed(struct mk_inst *, struct mk_ev_stanza *ev)
 {
-	(void)i;
 	return mk_retraction_target(mk_stanza_elem(ev->stanza), NULL) != NULL ? mk_ev_job(ev, retract_now)
 		: MK_NEXT;
 }
@@ -80,9 +78,8 @@ enum mk_store_status retract_catch_up(struct mk_store *st)
 	return mk_retractions_catch_up(st, MK_IN_OFFLINE, retract_stored);
 }
 
-static void step(struct mk_inst *i, struct mk_store *st)
+static void step(struct mk_inst *, struct mk_store *st)
 {
-	(void)i;
 	retract_catch_up(st);
 	mk_copies_catch_up(st);
 }

@@ -60,13 +60,12 @@ static bool take_turn(struct mk_arena *a, const struct mk_jid *sender, const str
 		mk_rate_take(rate, NULL, ALL_PER_HOUR, HOUR_MS, now_ms);
 }
 
-void undelivered_expired(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account, int64_t uid,
+void undelivered_expired(struct mk_inst *, struct mk_store *st, const struct mk_jid *account, int64_t uid,
 	const struct mk_elem *message)
 {
 	const char *from = mk_elem_attr(message, "from");
 	struct mk_jid *sender;
 
-	(void)i;
 	if (!is_direct_content(message) || from == NULL || mk_jid_parsez(from, &sender) < 0)
 		return;
 	struct mk_jid *bare = mk_jid_to_bare(sender);

@@ -81,12 +81,11 @@ static void posted(struct mk_inst *i, const struct mk_http_client_response *res,
 }
 
 /* In a job, because it takes a while. */
-static void serialise(struct mk_inst *i, struct mk_store *st, void *data)
+static void serialise(struct mk_inst *i, struct mk_store *, void *data)
 {
 	const struct settings *c = mk_inst_conf(i);
 	struct batch *b = data;
 
-	(void)st;
 	b->body = spans_request(b->arena, b->spans, c->service);
 	b->spans = NULL;
 }
@@ -109,12 +108,11 @@ static void post(struct mk_inst *i, void *data)
 	mk_arena_free(&a);
 }
 
-static void go_on(struct mk_inst *i, void *data)
+static void go_on(struct mk_inst *i, void *)
 {
 	struct outbox *o = mk_worker_slot(outbox_at);
 	struct batch *b = mk_alloc(sizeof *b);
 
-	(void)data;
 	*b = (struct batch){ .spans = o->spans, .n = o->n, .arena = mk_arena_new() };
 	o->spans = NULL;
 	o->n = 0;

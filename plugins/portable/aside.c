@@ -64,9 +64,8 @@ int aside_each(struct mk_store *st, const struct mk_jid *address, aside_fn *fn, 
 	return mk_store_code(c.status);
 }
 
-static int is_unfinished(struct mk_store *st, const struct mk_value *copy, void *arg)
+static int is_unfinished(struct mk_store *, const struct mk_value *copy, void *)
 {
-	(void)st, (void)arg;
 	return copy[COPY_STATE].as.i == COPY_COPIED;
 }
 
@@ -157,17 +156,15 @@ static int expire(struct mk_store *st, struct deleting *x)
 	return mk_store_code(c.status);
 }
 
-static int delete_copy(struct mk_store *st, const struct mk_value *copy, void *arg)
+static int delete_copy(struct mk_store *st, const struct mk_value *copy, void *)
 {
-	(void)arg;
 	return aside_delete(st, copy);
 }
 
-static int on_deletion(struct mk_inst *i, struct mk_store *st, const struct mk_deletion *d, uint64_t *n)
+static int on_deletion(struct mk_inst *, struct mk_store *st, const struct mk_deletion *d, uint64_t *n)
 {
 	struct deleting x = { d, n };
 
-	(void)i;
 	if (d->reason == MK_DELETE_EXPIRED)
 		return expire(st, &x);
 	return aside_each(st, d->owner, d->reason == MK_DELETE_ERASED ? delete_copy : delete_messages, &x);

@@ -13,14 +13,13 @@
 
 /* ---- aside list ---- */
 
-static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+static int run_list(struct mk_inst *, struct mk_cmd *c, struct mk_store *st)
 {
 	const struct mk_jid *domain = mk_cmd_arg_jid(c, "domain");
 	struct mk_cursor all = { .table = &aside_table,
 		.domain = domain != NULL ? mk_jid_domain(domain) : MK_STR_NONE };
 	bool is_empty = true;
 
-	(void)i;
 	MK_EACH_ROW(copy, st, &all) {
 		struct mk_arena *a = mk_store_arena(st);
 
@@ -64,11 +63,10 @@ struct choice {
 	uint32_t n;
 };
 
-static int choose_copy(struct mk_store *st, const struct mk_value *copy, void *choice)
+static int choose_copy(struct mk_store *, const struct mk_value *copy, void *choice)
 {
 	struct choice *x = choice;
 
-	(void)st;
 	if (copy[COPY_STATE].as.i != COPY_BEGUN && (x->wanted == 0 || x->wanted == copy[COPY_ID].as.i)) {
 		x->copy[COPY_ID] = copy[COPY_ID];
 		x->n++;
@@ -121,7 +119,7 @@ static void set_text(struct mk_buf *b, struct mk_str text)
 	mk_buf_add(b, text.n != 0 ? text.p : "", text.n);
 }
 
-static int run_export(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+static int run_export(struct mk_inst *, struct mk_cmd *c, struct mk_store *st)
 {
 	const struct mk_jid *address = mk_cmd_arg_jid(c, "address");
 	const int fd = mk_cmd_file(c);
@@ -131,7 +129,6 @@ static int run_export(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	int r = fd < 0 ? fd : choose(c, st, &x);
 	int64_t messages = 0;
 
-	(void)i;
 	if (r < 0)
 		return r;
 	put_tags(&out, mk_store_arena(st), &x, address);
@@ -179,12 +176,11 @@ const struct mk_command aside_export_command = { .size = sizeof(struct mk_comman
 
 /* ---- aside erase ---- */
 
-static int run_erase(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+static int run_erase(struct mk_inst *, struct mk_cmd *c, struct mk_store *st)
 {
 	struct choice x;
 	const int r = choose(c, st, &x);
 
-	(void)i;
 	if (r < 0 || mk_cmd_is_dry_run(c))
 		return r;
 	return aside_delete(st, x.copy) < 0 ? mk_cmd_fail(c, -MK_EAGAIN, NO_STORAGE) : 0;

@@ -79,9 +79,8 @@ static void put_item(struct mk_portable *p, const struct mk_elem *e)
 	}
 }
 
-static bool is_any(const struct mk_elem *e, void *arg)
+static bool is_any(const struct mk_elem *, void *)
 {
-	(void)e, (void)arg;
 	return true;
 }
 
@@ -212,9 +211,8 @@ int aside_is_occupied(struct mk_store *st, const struct mk_jid *domain, const st
 	return discard(st, domain, room, true);
 }
 
-static bool has_content(const struct item *item, void *arg)
+static bool has_content(const struct item *item, void *)
 {
-	(void)arg;
 	return item->digest != 0 && !(item->flags & ITEM_OPTION);
 }
 
@@ -266,18 +264,16 @@ static void forget_run(struct mk_inst *i, struct mk_store *st, void *user)
 			"user=%s", mk_jid_full(user));
 }
 
-static void forget_done(struct mk_inst *i, void *data)
+static void forget_done(struct mk_inst *, void *data)
 {
 	struct mk_jid *user = data;
 
-	(void)i;
 	mk_jid_unref(&user);
 }
 
-static void on_erased(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
-	struct mk_cluster_question *q)
+static void on_erased(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *,
+	struct mk_cluster_question *)
 {
-	(void)e, (void)q;
 	if (m->node != MK_CLUSTER_HERE && m->about != NULL)
 		mk_job(i, forget_run, forget_done, mk_jid_ref(m->about));
 }
@@ -317,9 +313,8 @@ static int set_state(struct mk_store *st, const struct mk_value *copy, enum copy
 }
 
 /* Also those of earlier attempts. One that was only begun has nothing that this attempt's copy lacks. */
-static int finish(struct mk_store *st, const struct mk_value *copy, void *arg)
+static int finish(struct mk_store *st, const struct mk_value *copy, void *)
 {
-	(void)arg;
 	if (copy[COPY_STATE].as.i == COPY_BEGUN)
 		return aside_delete(st, copy);
 	return copy[COPY_STATE].as.i == COPY_COPIED ? set_state(st, copy, COPY_FINISHED) : 0;

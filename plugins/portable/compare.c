@@ -55,9 +55,8 @@ struct pass {
 	uint32_t compared, not_compared, unknown;
 };
 
-static bool is_any(const struct mk_map_node *n, const void *key, size_t key_n)
+static bool is_any(const struct mk_map_node *, const void *, size_t)
 {
-	(void)n, (void)key, (void)key_n;
 	return true;
 }
 

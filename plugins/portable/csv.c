@@ -329,12 +329,11 @@ static const struct mk_arg args_csv[] = {
 	{ 0 }
 };
 
-static int run_import_csv(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+static int run_import_csv(struct mk_inst *, struct mk_cmd *c, struct mk_store *st)
 {
 	struct mk_buf text = { 0 };
 	int r = read_file(c, mk_cmd_arg(c, "file"), &text);
 
-	(void)i;
 	if (r < 0)
 		return r;
 	mk_buf_z(&text);
@@ -350,14 +349,13 @@ const struct mk_command csv_command = { .size = sizeof(struct mk_command), .name
 	.args = args_csv, .run = run_import_csv, .place = MK_CMD_HERE, .rest = "POST /accounts/import-csv",
 	.result = "[user, result, reason]" };
 
-static int run_import_text(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+static int run_import_text(struct mk_inst *, struct mk_cmd *c, struct mk_store *st)
 {
 	struct run x = { .cmd = c, .st = st, .domain = mk_cmd_arg(c, "domain") };
 	const char *table = mk_cmd_arg(c, "table");
 	struct mk_buf text = { 0 };
 	int r;
 
-	(void)i;
 	if (mk_domain_type(mk_cmd_arg_jid(c, "domain")) == NULL)
 		return mk_cmd_fail(c, -MK_ENOENT, "this server does not serve %s", x.domain);
 	if (strlen(table) > MOST_TEXT)

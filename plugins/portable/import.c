@@ -391,13 +391,12 @@ static bool add_senders(struct mk_inst *i, const struct mk_portable_svc *s, void
 	return false;
 }
 
-static void piece_run(struct mk_inst *i, struct mk_store *st, void *piece)
+static void piece_run(struct mk_inst *, struct mk_store *st, void *piece)
 {
 	struct piece *p = piece;
 	struct importing *x = p->x;
 	struct storing t = { .x = x, .a = p->a, .st = st };
 
-	(void)i;
 	if (x->failed == 0 && p->a->state == NOT_ASKED)
 		t.result = begin_with_holder(&t);
 	if (t.result == 0 && x->failed == 0 && mk_elem_first(p->all) != NULL)
@@ -852,13 +851,12 @@ static void count_account(struct importing *x, struct account *a)
 typedef int step_fn(struct importing *x, struct mk_store *st, struct account *a);
 struct step { step_fn *fn; struct importing *x; struct account *a; };
 
-static void step_run(struct mk_inst *i, struct mk_store *st, void *step)
+static void step_run(struct mk_inst *, struct mk_store *st, void *step)
 {
 	struct step *s = step;
 	struct importing *x = s->x;
 	int r = s->fn(x, st, s->a);
 
-	(void)i;
 	mk_free(s);
 	pthread_mutex_lock(&x->lock);
 	x->at_work--;
@@ -1090,9 +1088,8 @@ static int note_missing_keys(struct importing *x)
 	return 0;
 }
 
-static int remember_run(struct importing *x, struct mk_store *st, struct account *a)
+static int remember_run(struct importing *, struct mk_store *st, struct account *a)
 {
-	(void)x;
 	return compare_remember(st, a);
 }
 

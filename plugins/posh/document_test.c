@@ -15,11 +15,10 @@ static const char *read_text(const char *text, struct document *d)
 }
 
 /* 3.1; a JSON text can't have the line break that the example shows. */
-static void test_fingerprints(void **state)
+static void test_fingerprints(void **)
 {
 	struct document d;
 
-	(void)state;
 	assert_null(read_text("{\"fingerprints\": [{"
 		"\"sha-256\": \"4/mggdlVx8A3pvHAWW5sD+qJyMtUHgiRuPjVC48N0XQ\","
 		"\"sha-512\": \"25N+1hB2Vo42l9lSGqw+n3BKFhDHsyork8ou+D9B43TXeJ1J81mdQEDqm39oR/EHkPBDDG1y5+AG94Kec0xVqA"
@@ -36,11 +35,10 @@ static void test_fingerprints(void **state)
 }
 
 /* 3.2 */
-static void test_a_reference(void **state)
+static void test_a_reference(void **)
 {
 	struct document d;
 
-	(void)state;
 	assert_null(read_text("{\"url\":\"https://hosting.example.net/.well-known/posh/spice.json\","
 		"\"expires\":86400}", &d));
 	assert_string_equal(d.url, "https://hosting.example.net/.well-known/posh/spice.json");
@@ -48,7 +46,7 @@ static void test_a_reference(void **state)
 	assert_int_equal(d.n, 0);
 }
 
-static void test_what_is_wrong(void **state)
+static void test_what_is_wrong(void **)
 {
 	static const char *const texts[] = { "", "<html/>", "[]", "{}", "{\"expires\": 10}",
 		"{\"url\": \"https://a.example/\"}", "{\"url\": \"https://a.example/\", \"expires\": 0}",
@@ -59,7 +57,6 @@ static void test_what_is_wrong(void **state)
 		"{\"expires\": 10, \"fingerprints\": [{\"sha-256\": \"?\"}, 1, null]}" };
 	struct document d;
 
-	(void)state;
 	for (size_t k = 0; k < sizeof texts / sizeof *texts; k++)
 		assert_non_null(read_text(texts[k], &d));
 }

@@ -250,9 +250,8 @@ static const struct mk_metric *const metrics[] = { &requests, NULL };
 static const char *const needs[] = { "svc:names/1", MK_HTTP_CLIENT, NULL };
 static const char *const gives[] = { "svc:posh/1", NULL };
 
-static void requirements(struct mk_requirements *r, const void *conf)
+static void requirements(struct mk_requirements *r, const void *)
 {
-	(void)conf;
 	mk_require_plugin(r, "s2s", "no certificate is ever looked up");
 }
 

@@ -70,11 +70,10 @@ static bool is_served_by(const struct mk_inst *i, const struct mk_jid *j)
 	return mk_streq(mk_domain_type(j), mk_inst_type(i)) && !mk_region_is_remote(j);
 }
 
-static void consider(const struct mk_jid *contact, uint32_t flags, void *arg)
+static void consider(const struct mk_jid *contact, uint32_t, void *arg)
 {
 	struct search *s = arg;
 
-	(void)flags;
 	if (++s->contacts > PROBES_AT_A_TIME || !seems_offline(contact) || !is_served_by(s->inst, contact))
 		return;
 	if (s->found == NULL)

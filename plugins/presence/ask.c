@@ -40,12 +40,11 @@ static void push(struct asking *a, const struct mk_jid *contact)
 }
 
 /* The session goes to another node only when all are asked: its version may not read this slot. */
-static int pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_session *s,
+static int pack(struct mk_inst *, const struct mk_entity *, const struct mk_session *,
 	const void *data, struct mk_pack *p)
 {
 	const struct asking *a = data;
 
-	(void)i, (void)e, (void)s;
 	if (!mk_pack_is_for_upgrade(p))
 		return -MK_EAGAIN;
 	mk_pack_int(p, a->n);
@@ -54,12 +53,11 @@ static int pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_se
 	return 0;
 }
 
-static int unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *s, void *data,
-	struct mk_unpack *u, uint32_t version)
+static int unpack(struct mk_inst *i, struct mk_entity *, struct mk_session *s, void *data,
+	struct mk_unpack *u, uint32_t)
 {
 	struct asking *a = data;
 
-	(void)e, (void)version;
 	for (uint32_t n = mk_unpack_count(u); n > 0; n--) {
 		struct mk_jid *contact = mk_unpack_jid(u);
 		if (contact != NULL)
@@ -113,13 +111,12 @@ struct first {
 	struct mk_jid *repeated[REPEATED_REQUESTS];    /* refs                  */
 };
 
-static void ask_one(const struct mk_jid *contact, uint32_t flags, void *arg)
+static void ask_one(const struct mk_jid *contact, uint32_t, void *arg)
 {
 	struct first *f = arg;
 	const struct presence *p = presence_peek(f->session);
 	const bool is_checked = absent_next_is_checked(f->absent, contact);
 
-	(void)flags;
 	if ((p != NULL && names_has(p->stopped, contact)) || !veil_lets(&f->veil, contact))
 		return;
 	if (f->n < PROBES_AT_A_TIME) {
@@ -132,12 +129,11 @@ static void ask_one(const struct mk_jid *contact, uint32_t flags, void *arg)
 
 /* The request or its answer may have been lost between the servers (RFC 6121 3.1.2). A login repeats only a
  * few, chosen at random, because spam filters count them against the user's real messages. */
-static void choose_request(const struct mk_jid *contact, uint32_t flags, void *arg)
+static void choose_request(const struct mk_jid *contact, uint32_t, void *arg)
 {
 	struct first *f = arg;
 	uint32_t at = f->requests;
 
-	(void)flags;
 	if (mk_claim_is_here(contact) || !veil_lets(&f->veil, contact))
 		return;
 	if (++f->requests > REPEATED_REQUESTS) {

@@ -45,7 +45,7 @@ static enum mk_verdict finish_batch(struct mk_inst *i, struct mk_ev_stanza *ev, 
 	return finish_probe(i, ev, first);
 }
 
-static void read_batch(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_store *st, void *data)
+static void read_batch(struct mk_inst *i, struct mk_ev_stanza *, struct mk_store *st, void *data)
 {
 	const struct batch *b = data;
 	struct mk_inst *giver;
@@ -55,7 +55,6 @@ static void read_batch(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_sto
 	const uint32_t n = b->n;
 	int r;
 
-	(void)ev;
 	if (svc == NULL)
 		return;
 	for (uint32_t k = 0; k < n; k++)
@@ -65,18 +64,16 @@ static void read_batch(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_sto
 		b->probes[k]->result = r < 0 ? r : is_stored[k];
 }
 
-static void open_batch(struct mk_inst *i, struct mk_async *wait, void *batch)
+static void open_batch(struct mk_inst *, struct mk_async *wait, void *batch)
 {
-	(void)i;
 	collecting = batch;
 	mk_async_end(&wait);
 }
 
-static void join_batch(struct mk_inst *i, struct mk_async *wait, void *data)
+static void join_batch(struct mk_inst *, struct mk_async *wait, void *data)
 {
 	struct probe *p = data;
 
-	(void)i;
 	p->wait = wait;
 	collecting->probes[collecting->n++] = p;
 }

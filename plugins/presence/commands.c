@@ -37,14 +37,13 @@ static void add_row(struct listing *l, struct mk_arena *a, const struct mk_sessi
 	mk_cmd_int(l->c, "priority", mk_session_priority(s));
 }
 
-static void look(struct mk_inst *i, struct mk_session *s, void *data)
+static void look(struct mk_inst *, struct mk_session *s, void *data)
 {
 	struct listing *l = data;
 	const struct presence *p = presence_peek(s);
 	struct mk_arena *a;
 	struct mk_elem *e;
 
-	(void)i;
 	if (p == NULL || p->last == NULL || !mk_session_is_available(s) ||
 	    (l->domain != NULL && !mk_str_eq(mk_jid_domain(mk_session_jid(s)), mk_jid_domain(l->domain))))
 		return;
@@ -55,12 +54,11 @@ static void look(struct mk_inst *i, struct mk_session *s, void *data)
 	mk_arena_free(&a);
 }
 
-static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *)
 {
 	struct listing l = { .c = c, .domain = mk_cmd_arg_jid(c, "domain"), .show = mk_cmd_arg(c, "show"),
 		.limit = mk_cmd_arg_int(c, "limit", 1000) };
 
-	(void)st;
 	if (l.limit < 1 || l.limit > LIST_MOST)
 		return mk_cmd_fail(c, -MK_EINVAL, "the limit must be from 1 to %d", LIST_MOST);
 	if (l.domain != NULL && mk_domain_type(l.domain) == NULL)

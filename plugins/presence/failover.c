@@ -184,10 +184,9 @@ void failover_worker_stop(struct mk_inst *i)
 
 /* ---- upgrades and stops of the backup node --------------------------------------------- */
 
-static int pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_session *s, const void *data,
+static int pack(struct mk_inst *, const struct mk_entity *, const struct mk_session *, const void *,
 	struct mk_pack *p)
 {
-	(void)i, (void)e, (void)s, (void)data;
 	mk_pack_int(p, pending.count);
 	MK_MAP_EACH(n, &pending) {
 		const struct kept *k = MK_CONTAINER(n, struct kept, by_client.node);
@@ -200,21 +199,19 @@ static int pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_se
 }
 
 /* If the number of workers has changed, each of them has unpacked it. */
-static void wait_again(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *user, void *kept)
+static void wait_again(struct mk_inst *, struct mk_entity *, const struct mk_jid *, void *kept)
 {
 	struct kept *k = kept;
 
-	(void)i, (void)e, (void)user;
 	if (pending_of(k->client) == NULL)
 		pending_add(k);
 	else
 		kept_free(k);
 }
 
-static int unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *s, void *data,
-	struct mk_unpack *u, uint32_t version)
+static int unpack(struct mk_inst *i, struct mk_entity *, struct mk_session *, void *,
+	struct mk_unpack *u, uint32_t)
 {
-	(void)e, (void)s, (void)data, (void)version;
 	for (uint32_t n = mk_unpack_count(u); n > 0; n--) {
 		struct kept *k = kept_new(i, mk_unpack_str(u));
 		struct mk_jid *user;
@@ -250,9 +247,8 @@ static bool send_one(struct mk_map_node *n, void *left)
 	return --*(int *)left > 0;
 }
 
-static bool drain(struct mk_inst *i, enum mk_drain_stage stage)
+static bool drain(struct mk_inst *, enum mk_drain_stage stage)
 {
-	(void)i;
 	if (stage != MK_DRAIN_FLUSH || pending.count == 0)
 		return true;
 	mk_map_each(&pending, send_one, &(int){ PER_ROUND });

@@ -51,11 +51,10 @@ static bool is_affected(const struct mk_jid *user, const struct mk_jid *contact)
 
 struct account { struct mk_inst *inst; struct mk_entity *entity; };
 
-static void ask_again(const struct mk_jid *contact, uint32_t flags, void *account)
+static void ask_again(const struct mk_jid *contact, uint32_t, void *account)
 {
 	const struct account *a = account;
 
-	(void)flags;
 	if (mk_cluster_is_open(contact) && is_affected(mk_entity_jid(a->entity), contact) &&
 	    mk_domain_type(contact) != NULL && !mk_region_is_remote(contact) &&
 	    seen_may_probe(a->inst, a->entity, contact))
@@ -212,18 +211,16 @@ static void round_go_on(struct mk_inst *i, void *data)
 		mk_free(left);
 }
 
-static void round_begin(struct mk_inst *i, void *data)
+static void round_begin(struct mk_inst *i, void *)
 {
 	uint32_t *left = mk_alloc(sizeof *left);
 
-	(void)data;
 	*left = ring.n;
 	round_go_on(i, left);
 }
 
-static void on_node(struct mk_inst *i, enum mk_cluster_event what, int node)
+static void on_node(struct mk_inst *i, enum mk_cluster_event what, int)
 {
-	(void)node;
 	if (what == MK_CLUSTER_LOST) {
 		ring.losses++;
 		round_begin(i, NULL);

@@ -42,12 +42,11 @@ static bool is_available(const struct mk_entity *e, const struct mk_jid *client)
 }
 
 /* A new session may have taken the resource meanwhile. */
-static void report_gone(struct mk_inst *i, void *entity)
+static void report_gone(struct mk_inst *, void *entity)
 {
 	struct mk_entity *e = entity;
 	struct own_clients *own = mk_entity_slot(e, slot);
 
-	(void)i;
 	own->timer = NULL;
 	for (uint32_t k = 0; k < names_count(own->gone); k++) {
 		if (!is_available(e, own->gone->v[k]))
@@ -56,13 +55,12 @@ static void report_gone(struct mk_inst *i, void *entity)
 	names_free(&own->gone);
 }
 
-static int pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_session *session,
+static int pack(struct mk_inst *, const struct mk_entity *e, const struct mk_session *,
 	const void *data, struct mk_pack *p)
 {
 	const struct own_clients *own = data;
 	uint32_t n = names_count(own->gone);
 
-	(void)i, (void)session;
 	for (const struct mk_session *s = mk_entity_sessions(e); s != NULL; s = mk_session_next(s))
 		n += mk_session_is_available(s);
 	mk_pack_int(p, n);
@@ -75,12 +73,11 @@ static int pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_se
 }
 
 /* Nothing may be sent yet, so a timer reports. */
-static int unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *session, void *data,
-	struct mk_unpack *u, uint32_t version)
+static int unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *, void *data,
+	struct mk_unpack *u, uint32_t)
 {
 	struct own_clients *own = data;
 
-	(void)session, (void)version;
 	for (uint32_t n = mk_unpack_count(u); n > 0; n--) {
 		struct mk_jid *client = mk_unpack_jid(u);
 

@@ -23,11 +23,10 @@ static bool has_healed(const struct mk_reconcile *r, const struct mk_jid *j)
 	return link.outage == MK_OUTAGE_NONE && link.healed_ms >= r->since_ms && mk_domain_type(j) != NULL;
 }
 
-static void probe(const struct mk_jid *contact, uint32_t flags, void *arg)
+static void probe(const struct mk_jid *contact, uint32_t, void *arg)
 {
 	const struct account *a = arg;
 
-	(void)flags;
 	if (has_healed(a->event, contact))
 		seen_probe(a->inst, a->event->entity, contact);
 }

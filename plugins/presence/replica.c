@@ -34,11 +34,10 @@ static void add_line(struct list *l, char kind, const struct mk_jid *jid)
 	mk_buf_addc(&l->lines, '\n');
 }
 
-static void add_contact(const struct mk_jid *contact, uint32_t flags, void *list)
+static void add_contact(const struct mk_jid *contact, uint32_t, void *list)
 {
 	struct list *l = list;
 
-	(void)flags;
 	if (!mk_claim_is_here(contact) && !names_has(l->stopped, contact) && veil_lets(&l->veil, contact))
 		add_line(l, REPLICA_CONTACT, contact);
 }
@@ -68,12 +67,11 @@ static void add_addresses(struct mk_inst *i, const struct mk_session *s, struct 
 	}
 }
 
-static void write_replica(struct mk_inst *i, struct mk_replica *r, void *session, bool is_full)
+static void write_replica(struct mk_inst *i, struct mk_replica *r, void *session, bool)
 {
 	struct list l = { 0 };
 	size_t head;
 
-	(void)is_full;
 	add_line(&l, ' ', mk_session_jid(session));
 	head = l.lines.n;
 	add_addresses(i, session, &l);
@@ -112,9 +110,8 @@ static bool wants_changes(struct mk_inst *i, const struct mk_jid *user)
 	return mk_inst_data(i) != NULL && mk_entity_find(user) != NULL;
 }
 
-static void on_roster(struct mk_inst *i, const struct mk_jid *user, const struct mk_elem *query)
+static void on_roster(struct mk_inst *i, const struct mk_jid *user, const struct mk_elem *)
 {
-	(void)query;
 	for (struct mk_session *s = mk_entity_sessions(mk_entity_find(user)); s != NULL;
 	     s = mk_session_next(s))
 		replica_changed(i, s, NULL);
@@ -124,32 +121,28 @@ static void on_roster(struct mk_inst *i, const struct mk_jid *user, const struct
 
 static void fini(void *item) { mk_replica_drop(&((struct item *)item)->replica); }
 
-static int pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_session *s, const void *data,
-	struct mk_pack *p)
+static int pack(struct mk_inst *, const struct mk_entity *, const struct mk_session *, const void *,
+	struct mk_pack *)
 {
-	(void)i, (void)e, (void)s, (void)data, (void)p;
 	return 0;
 }
 
-static void replicate_again(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *user, void *session)
+static void replicate_again(struct mk_inst *i, struct mk_entity *, const struct mk_jid *, void *session)
 {
-	(void)e, (void)user;
 	replica_changed(i, session, NULL);
 	drop_session(session);
 }
 
 /* Queued behind the job that reads the roster of an account that has moved. */
-static void wait_for_roster(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *user, void *session)
+static void wait_for_roster(struct mk_inst *i, struct mk_entity *, const struct mk_jid *user, void *session)
 {
-	(void)e;
 	mk_entity_post(i, user, replicate_again, session, drop_session);
 }
 
 /* The session continues on this node, so a replica that this node has of it is obsolete. */
-static int unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *s, void *data,
-	struct mk_unpack *u, uint32_t version)
+static int unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *s, void *,
+	struct mk_unpack *, uint32_t)
 {
-	(void)data, (void)u, (void)version;
 	failover_cancel(i, mk_session_jid(s));
 	mk_entity_post(i, mk_entity_jid(e), wait_for_roster, mk_session_ref(s), drop_session);
 	return 0;

@@ -44,11 +44,10 @@ const struct mk_stanza *retry_presence(const struct mk_session *s)
 
 static void on_timer(struct mk_inst *i, void *session);
 
-static void attempt_done(struct mk_inst *i, uint16_t error, const char *text, void *session)
+static void attempt_done(struct mk_inst *i, uint16_t error, const char *, void *session)
 {
 	struct retry *r = mk_session_is_open(session) ? mk_session_slot_peek(session, slot) : NULL;
 
-	(void)text;
 	if (r != NULL && r->timer == NULL && error == MK_ERR_INTERNAL_SERVER_ERROR)
 		r->timer = mk_timer_start(i, RETRY_MS, on_timer, session);
 	else if (r != NULL && r->timer == NULL)
@@ -57,12 +56,11 @@ static void attempt_done(struct mk_inst *i, uint16_t error, const char *text, vo
 }
 
 /* Runs when the account is not held: a presence that was only slow has succeeded by then. */
-static void attempt(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *user, void *session)
+static void attempt(struct mk_inst *i, struct mk_entity *, const struct mk_jid *, void *session)
 {
 	const struct retry *r = mk_session_is_open(session) ? mk_session_slot_peek(session, slot) : NULL;
 	struct mk_stanza *s;
 
-	(void)e, (void)user;
 	if (r == NULL || r->timer != NULL) {
 		drop_session(session);
 		return;
@@ -104,20 +102,18 @@ static enum mk_verdict on_presence(struct mk_inst *i, struct mk_ev_stanza *ev)
 	return MK_NEXT;
 }
 
-static int pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_session *s,
+static int pack(struct mk_inst *, const struct mk_entity *, const struct mk_session *,
 	const void *data, struct mk_pack *p)
 {
-	(void)i, (void)e, (void)s;
 	mk_pack_stanza(p, ((const struct retry *)data)->stanza);
 	return 0;
 }
 
-static int unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *s, void *data,
-	struct mk_unpack *u, uint32_t version)
+static int unpack(struct mk_inst *i, struct mk_entity *, struct mk_session *s, void *data,
+	struct mk_unpack *u, uint32_t)
 {
 	struct mk_stanza *presence = mk_unpack_stanza(u);
 
-	(void)e, (void)version;
 	if (presence == NULL)
 		return -MK_EINVAL;
 	keep(i, s, data, presence);

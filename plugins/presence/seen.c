@@ -250,12 +250,11 @@ void seen_new_session(const struct mk_entity *e)
 
 /* ---- to another process --------------------------------------------------------------- */
 
-static int pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_session *session,
+static int pack(struct mk_inst *, const struct mk_entity *, const struct mk_session *,
 	const void *data, struct mk_pack *p)
 {
 	const struct seen *s = data;
 
-	(void)i, (void)e, (void)session;
 	mk_pack_int(p, s->n);
 	for (uint32_t k = 0; k < s->n; k++) {
 		mk_pack_jid(p, s->v[k].jid);
@@ -267,14 +266,13 @@ static int pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_se
 }
 
 /* The account may have come because its node was lost, and its contacts' with it. */
-static int unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *session, void *data,
+static int unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *, void *,
 	struct mk_unpack *u, uint32_t)
 {
 	struct seen *s = seen_of(i, e);
 	const uint32_t n = mk_unpack_count(u);
 	struct mk_jid **clients = mk_alloc(((size_t)n + 1) * sizeof(struct mk_jid *));
 
-	(void)session, (void)data;
 	for (uint32_t k = 0; k < n; k++) {
 		struct mk_jid *jid = clients[k] = mk_unpack_jid(u);
 		enum seen_state state = (enum seen_state)mk_unpack_int(u, THERE, PROBED);

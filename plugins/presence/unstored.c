@@ -60,18 +60,16 @@ static void fini(void *data)
 	names_free(data);
 }
 
-static int pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_session *s, const void *data,
+static int pack(struct mk_inst *, const struct mk_entity *, const struct mk_session *, const void *data,
 	struct mk_pack *p)
 {
-	(void)i, (void)e, (void)s;
 	names_pack(*(struct names *const *)data, p);
 	return 0;
 }
 
-static int unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *s, void *data,
-	struct mk_unpack *u, uint32_t version)
+static int unpack(struct mk_inst *, struct mk_entity *, struct mk_session *, void *data, struct mk_unpack *u,
+	uint32_t)
 {
-	(void)i, (void)e, (void)s, (void)version;
 	names_unpack(data, u);
 	return 0;
 }

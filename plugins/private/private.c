@@ -62,14 +62,13 @@ static void key_make(struct mk_arena *a, struct mk_value *key, const struct mk_j
 	key[C_ELEMENT] = mk_textz(mk_arena_printf(a, "%s %s", xmlns, name));
 }
 
-static int get(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, const char *name,
+static int get(struct mk_inst *, struct mk_store *st, const struct mk_jid *user, const char *name,
 	const char *xmlns, struct mk_elem **out)
 {
 	struct mk_value key[COLUMNS];
 	struct mk_row row;
 	int r;
 
-	(void)i;
 	key_make(mk_store_arena(st), key, user, name, xmlns);
 	r = mk_store_code(mk_get(st, &table, key, &row));
 	if (r == 0 && mk_elem_read(mk_store_arena(st), mk_value_str(&row.v[C_XML]), out) < 0)
@@ -218,11 +217,10 @@ static uint16_t fault(const struct mk_iq_req *r)
 	return n > 1 && !mk_iq_is_set(r) ? MK_ERR_NOT_ACCEPTABLE : 0;
 }
 
-static enum mk_verdict on_request(struct mk_inst *i, struct mk_iq_req *r)
+static enum mk_verdict on_request(struct mk_inst *, struct mk_iq_req *r)
 {
 	uint16_t error = mk_jid_bare_eq(mk_iq_from(r), mk_iq_to(r)) ? fault(r) : MK_ERR_FORBIDDEN;
 
-	(void)i;
 	if (error == 0)
 		return mk_iq_job(r, mk_iq_is_set(r) ? on_set : on_get);
 	mk_iq_error(r, error, NULL);
@@ -234,14 +232,13 @@ static const struct mk_iq iq = { .size = sizeof iq, .xmlns = NS, .name = "query"
 
 /* ---- to and from another server (XEP-0227 4.6) ------------------------------------------------- */
 
-static int portable_write(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+static int portable_write(struct mk_inst *, struct mk_store *st, const struct mk_jid *user,
 	struct mk_portable *p)
 {
 	const struct mk_value partition[] = { mk_text(mk_jid_domain(user)), mk_text(mk_jid_local(user)) };
 	struct mk_cursor c = { .table = &table, .partition = partition };
 	bool is_open = false;
 
-	(void)i;
 	MK_EACH_ROW(row, st, &c) {
 		struct mk_elem *e;
 

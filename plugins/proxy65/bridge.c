@@ -89,9 +89,8 @@ static void on_end_timer(struct mk_inst *i, void *data)
 	close_when_drained(i, b->transfer);
 }
 
-static bool leads_to(const struct mk_inst *i, const struct transfer *t, const void *node)
+static bool leads_to(const struct mk_inst *, const struct transfer *t, const void *node)
 {
-	(void)i;
 	return t->bridge != NULL && !t->bridge->is_closing && t->bridge->node == *(const int *)node;
 }
 
@@ -212,12 +211,11 @@ static void handle(struct mk_inst *i, void *data)
 }
 
 /* A transfer's messages come from one worker, so they all pass this one, and stay in order. */
-static void on_message(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void on_message(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
 	struct received *r;
 
-	(void)e;
 	if (m->bytes.n < (q != NULL ? HEAD_BYTES : SOCKS5_HASH)) {
 		if (q != NULL)
 			mk_cluster_answer(&q, -MK_EINVAL, MK_STR_NONE);

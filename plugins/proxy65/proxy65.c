@@ -84,12 +84,11 @@ static void requirements(struct mk_requirements *r, const void *conf)
 		mk_require_listener(r, "proxy65", "no file transfer can be relayed");
 }
 
-static void health(struct mk_inst *i, struct mk_check *c, struct mk_store *st)
+static void health(struct mk_inst *i, struct mk_check *c, struct mk_store *)
 {
 	const char *address = ((const struct proxy_conf *)mk_inst_conf(i))->address;
 	char ascii[254];
 
-	(void)st;
 	if (address != NULL && mk_check_may_probe(c) &&
 	    mk_probe_lacks_address(c, mk_domain_ascii(mk_strz(address), ascii) > 0 ? ascii : address))
 		mk_check_report(c, MK_CHECK_ERROR, "proxy65", address,

@@ -58,9 +58,8 @@ struct transfer *transfer_find(struct mk_inst *i, const char hash[SOCKS5_HASH])
 	return t;
 }
 
-static bool has_requester(const struct mk_map_node *n, const void *jid, size_t unused)
+static bool has_requester(const struct mk_map_node *n, const void *jid, size_t)
 {
-	(void)unused;
 	return mk_jid_bare_eq(MK_CONTAINER(n, struct transfer, requester_node)->requester, jid);
 }
 

@@ -60,13 +60,12 @@ static int64_t public_port(const struct mk_inst *i)
 }
 
 static void add_item(struct mk_inst *i, const struct mk_jid *about, const char *node,
-	const struct mk_jid *asker, struct mk_elem *query)
+	const struct mk_jid *, struct mk_elem *query)
 {
 	const struct proxy_conf *c = mk_inst_conf(i);
 	struct mk_jid *service;
 	struct mk_elem *item;
 
-	(void)asker;
 	if (node != NULL || public_port(i) == 0 ||
 	    mk_claim_address(c->host, mk_jid_domain(about), &service) < 0)
 		return;
@@ -76,12 +75,11 @@ static void add_item(struct mk_inst *i, const struct mk_jid *about, const char *
 	mk_jid_unref(&service);
 }
 
-static enum mk_verdict on_disco(struct mk_inst *i, struct mk_iq_req *q)
+static enum mk_verdict on_disco(struct mk_inst *, struct mk_iq_req *q)
 {
 	static const char *const features[] = { NS, NS_INFO, NS_ITEMS };
 	struct mk_elem *query = mk_elem_new(mk_iq_arena(q), "query", mk_elem_xmlns(mk_iq_payload(q)));
 
-	(void)i;
 	if (mk_elem_attr(mk_iq_payload(q), "node") != NULL)
 		return refuse(q, MK_ERR_ITEM_NOT_FOUND, NULL);
 	if (mk_elem_is(query, NULL, NS_INFO)) {
@@ -125,14 +123,13 @@ struct activation {
 	int bridged;                   /* how many of them have started the transfer */
 };
 
-static void on_activate(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void on_activate(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
 	struct mk_jid *requester = NULL, *target = NULL;
 	struct mk_json *o = NULL;
 	const char *hash = "", *other = "";
 
-	(void)e;
 	if (q == NULL)
 		return;
 	if (mk_json_read(m->bytes, NULL, &o) == 0) {
@@ -261,10 +258,8 @@ static enum mk_verdict on_query(struct mk_inst *i, struct mk_iq_req *q)
 	return mk_iq_is_set(q) ? request_activation(i, q) : send_address(i, q);
 }
 
-static enum mk_verdict on_other_stanza(struct mk_inst *i, struct mk_ev_stanza *ev)
+static enum mk_verdict on_other_stanza(struct mk_inst *, struct mk_ev_stanza *)
 {
-	(void)i;
-	(void)ev;
 	return MK_NEXT;
 }
 

@@ -213,14 +213,13 @@ static int dissociate(struct call *c, const struct node *collection, const struc
 }
 
 /* 7.5, 7.6. Only its owners put a node into a collection, whose subscribers get its items then. */
-int collection_set(struct call *c, const struct mk_elem *e, struct mk_elem *answer)
+int collection_set(struct call *c, const struct mk_elem *e, struct mk_elem *)
 {
 	const struct mk_elem *what = mk_elem_first(e);
 	struct node collection, n;
 	bool enters;
 	int err;
 
-	(void)answer;
 	if (c->at.is_account)
 		return refuse(c, MK_ERR_FEATURE_NOT_IMPLEMENTED, "unsupported", "collections");
 	if (what == NULL || mk_elem_next(what) != NULL)

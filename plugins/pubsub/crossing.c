@@ -98,9 +98,8 @@ static void add(struct notes *l, const struct note *n)
 	MK_PUSH(l->v, l->n) = *n;
 }
 
-static void on_timer(struct mk_inst *i, void *session)
+static void on_timer(struct mk_inst *, void *session)
 {
-	(void)i;
 	((struct notes *)mk_session_slot(session, slot))->timer = NULL;
 	mk_session_slot_clear(session, slot);
 }

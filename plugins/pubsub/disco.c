@@ -331,11 +331,10 @@ static void account_work(struct mk_inst *i, struct mk_store *st, void *data)
 		: knows_him ? c.refusal.error : MK_ERR_SERVICE_UNAVAILABLE, NULL);
 }
 
-static void account_done(struct mk_inst *i, void *data)
+static void account_done(struct mk_inst *, void *data)
 {
 	struct question *q = data;
 
-	(void)i;
 	if (q->answer == NULL)
 		q->answer = mk_stanza_error(q->request, MK_ERR_SERVICE_UNAVAILABLE, NULL);
 	mk_send(&q->answer);
@@ -400,11 +399,10 @@ static int announce(struct mk_inst *i, uint32_t where, const char *const *v, siz
 
 /* What MongooseIM announces besides, for the service, the server and accounts. */
 static void mongooseim_info(struct mk_inst *i, const struct mk_jid *about, const char *node,
-	const struct mk_jid *asker, struct mk_elem *query)
+	const struct mk_jid *, struct mk_elem *query)
 {
 	struct mk_elem *e;
 
-	(void)asker;
 	if (node != NULL || about == NULL || !mk_workaround(i, &wa_discovery))
 		return;
 	if (mk_claim_domain(about).n == 0) {

@@ -228,15 +228,13 @@ static void check_free(void *data)
 	mk_free(k);
 }
 
-static void check_done(struct mk_inst *i, void *data)
+static void check_done(struct mk_inst *, void *data)
 {
-	(void)i;
 	check_free(data);
 }
 
-static void check_begin(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *home, void *data)
+static void check_begin(struct mk_inst *i, struct mk_entity *, const struct mk_jid *, void *data)
 {
-	(void)e, (void)home;
 	mk_job_retried(i, check_work, check_done, data);
 }
 
@@ -386,18 +384,16 @@ void last_send(struct mk_inst *i, const struct mk_jid *account, const struct int
 
 /* ---- forgetting ------------------------------------------------------------------------------ */
 
-static bool make_stale(struct mk_map_node *n, void *arg)
+static bool make_stale(struct mk_map_node *n, void *)
 {
-	(void)arg;
 	MK_CONTAINER(n, struct load, item.node)->is_stale = true;
 	return true;
 }
 
-static void forgotten(struct mk_inst *i, struct mk_str key)
+static void forgotten(struct mk_inst *, struct mk_str key)
 {
 	struct mk_map_item *load = mk_map_get(&loads, key);
 
-	(void)i;
 	if (key.n == 0)
 		mk_map_each(&loads, make_stale, NULL);
 	else if (load != NULL)

@@ -12,16 +12,14 @@
 
 static struct mk_arena *a;
 
-static int begin(void **state)
+static int begin(void **)
 {
-	(void)state;
 	a = mk_arena_new();
 	return 0;
 }
 
-static int end(void **state)
+static int end(void **)
 {
-	(void)state;
 	mk_arena_free(&a);
 	return 0;
 }
@@ -39,7 +37,7 @@ static const char *condition(const struct refusal *r)
 }
 
 /* 4.1, the columns Subscribe, Retrieve Items and Publish, for a node that strangers may not use. */
-static void test_affiliations_allow_what_the_table_says(void **state)
+static void test_affiliations_allow_what_the_table_says(void **)
 {
 	static const struct { enum affil affil; bool subscribes, reads, publishes; } rows[] = {
 		{ AFFIL_OWNER, true, true, true }, { AFFIL_PUBLISHER, true, true, true },
@@ -49,7 +47,6 @@ static void test_affiliations_allow_what_the_table_says(void **state)
 	struct config c;
 	bool pending;
 
-	(void)state;
 	config_init(&c, false);
 	c.access = ACCESS_WHITELIST;
 	for (size_t k = 0; k < sizeof rows / sizeof *rows; k++) {
@@ -61,7 +58,7 @@ static void test_affiliations_allow_what_the_table_says(void **state)
 }
 
 /* 4.5: what somebody without an affiliation gets. */
-static void test_access_models(void **state)
+static void test_access_models(void **)
 {
 	static const struct { const char *model; struct who who; const char *reads; } rows[] = {
 		{ "open", { 0 }, "" }, { "open", { .affil = AFFIL_OUTCAST }, "forbidden" },
@@ -74,7 +71,6 @@ static void test_access_models(void **state)
 	};
 	struct config c;
 
-	(void)state;
 	config_init(&c, false);
 	for (size_t k = 0; k < sizeof rows / sizeof *rows; k++) {
 		assert_int_equal(set(&c, "access_model", rows[k].model), 0);
@@ -82,13 +78,12 @@ static void test_access_models(void **state)
 	}
 }
 
-static void test_subscriptions_wait_for_approval(void **state)
+static void test_subscriptions_wait_for_approval(void **)
 {
 	struct config c;
 	struct who w = { 0 };
 	bool pending = false;
 
-	(void)state;
 	config_init(&c, false);
 	set(&c, "access_model", "authorize");
 	assert_null(who_may_subscribe(&c, &w, &pending));
@@ -102,12 +97,11 @@ static void test_subscriptions_wait_for_approval(void **state)
 	assert_string_equal(condition(who_may_subscribe(&c, &w, &pending)), "unsupported");
 }
 
-static void test_publish_models(void **state)
+static void test_publish_models(void **)
 {
 	struct config c;
 	struct who w = { .is_subscribed = true };
 
-	(void)state;
 	config_init(&c, false);
 	assert_non_null(who_may_publish(&c, &w));
 	set(&c, "publish_model", "subscribers");
@@ -120,14 +114,13 @@ static void test_publish_models(void **state)
 	assert_non_null(who_may_publish(&c, &w));
 }
 
-static void test_bad_values_change_nothing(void **state)
+static void test_bad_values_change_nothing(void **)
 {
 	static const char *const bad[][2] = { { "access_model", "closed" }, { "access_model", "" },
 		{ "max_items", "-1" }, { "max_items", "many" }, { "persist_items", "yes" },
 		{ "tempsub", "2" }, { "children_association_policy", "nobody" } };
 	struct config c, before;
 
-	(void)state;
 	config_init(&c, true);
 	before = c;
 	for (size_t k = 0; k < sizeof bad / sizeof *bad; k++)
@@ -137,12 +130,11 @@ static void test_bad_values_change_nothing(void **state)
 	assert_memory_equal(&c, &before, sizeof c);
 }
 
-static void test_what_is_stored_is_read_again(void **state)
+static void test_what_is_stored_is_read_again(void **)
 {
 	struct mk_str groups[] = { MK_STR("friends"), MK_STR("a\\b\nc=d"), MK_STR("") };
 	struct config c, again;
 
-	(void)state;
 	for (int is_account = 0; is_account < 2; is_account++) {
 		config_init(&c, is_account);
 		assert_int_equal(config_write(a, &c, is_account).n, 0);
@@ -164,13 +156,12 @@ static void test_what_is_stored_is_read_again(void **state)
 	assert_null(again.title);
 }
 
-static void test_a_form_is_what_its_fields_say(void **state)
+static void test_a_form_is_what_its_fields_say(void **)
 {
 	struct mk_elem *x = mk_elem_new(a, "x", MK_NS_FORM), *form = mk_elem_new(a, "x", MK_NS_FORM);
 	struct mk_str bad = MK_STR_NONE;
 	struct config c, other;
 
-	(void)state;
 	config_init(&c, true);
 	set(&c, "title", "Tunes");
 	set(&c, "access_model", "whitelist");
@@ -195,7 +186,7 @@ static void test_a_form_is_what_its_fields_say(void **state)
 }
 
 /* XEP-0384 5.3, XEP-0402 3 */
-static void test_names_that_everybody_knows(void **state)
+static void test_names_that_everybody_knows(void **)
 {
 	static const struct { const char *name; int64_t access, max_items; } rows[] = {
 		{ "urn:xmpp:omemo:2:bundles", ACCESS_OPEN, UNLIMITED },
@@ -206,7 +197,6 @@ static void test_names_that_everybody_knows(void **state)
 	};
 	struct config c;
 
-	(void)state;
 	for (size_t k = 0; k < sizeof rows / sizeof *rows; k++) {
 		config_init(&c, true);
 		config_suit(&c, rows[k].name);
@@ -215,11 +205,10 @@ static void test_names_that_everybody_knows(void **state)
 	}
 }
 
-static void test_names_of_affiliations(void **state)
+static void test_names_of_affiliations(void **)
 {
 	enum affil affil = AFFIL_NONE;
 
-	(void)state;
 	for (int k = AFFIL_OUTCAST; k <= AFFIL_OWNER; k++) {
 		assert_int_equal(affil_parse(affil_name((enum affil)k), &affil), 0);
 		assert_int_equal(affil, k);

@@ -131,19 +131,17 @@ int node_get_or_make(struct call *c, const char *name, const struct wish *w, str
 
 struct node_write { struct call *call; struct node *node; node_write_fn *write; void *arg; };
 
-static int write_new(struct mk_store *st, void *arg)
+static int write_new(struct mk_store *, void *arg)
 {
 	const struct node_write *w = arg;
 
-	(void)st;
 	return w->write(w->call, w->node, w->arg);
 }
 
-static void undo_new(struct mk_store *st, void *arg)
+static void undo_new(struct mk_store *, void *arg)
 {
 	const struct node_write *w = arg;
 
-	(void)st;
 	node_erase(w->call, w->node);
 }
 
@@ -165,9 +163,8 @@ int node_store(struct call *c, struct node *n, node_write_fn *write, void *arg)
 	return err == -MK_ELIMIT ? refuse_quota(c, &service_nodes_quota, "max-nodes-exceeded") : err;
 }
 
-static int put_empty(struct call *c, struct node *n, void *arg)
+static int put_empty(struct call *c, struct node *n, void *)
 {
-	(void)arg;
 	return node_put(c, n, NULL);
 }
 
@@ -252,9 +249,8 @@ static int drop_surplus(struct call *c, struct node *n)
 	return err;
 }
 
-static int tie_subscriber(struct call *c, const struct sub *s, void *arg)
+static int tie_subscriber(struct call *c, const struct sub *s, void *)
 {
-	(void)arg;
 	return tie(c, s->node, s->jid);
 }
 
@@ -372,9 +368,8 @@ static int delete_and_tell(struct call *c, const struct node *n, const char *uri
 	return err;
 }
 
-static int delete_descendant(struct call *c, const struct node *n, void *arg)
+static int delete_descendant(struct call *c, const struct node *n, void *)
 {
-	(void)arg;
 	return delete_and_tell(c, n, NULL);
 }
 

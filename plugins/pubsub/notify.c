@@ -321,11 +321,10 @@ static bool is_blocked(const struct fan *f, const struct mk_jid *who)
 }
 
 /* Sends the event to a contact, unless the contact already gets it as a subscriber. */
-static void to_contact(const struct mk_jid *contact, uint32_t flags, void *arg)
+static void to_contact(const struct mk_jid *contact, uint32_t, void *arg)
 {
 	const struct fan *f = arg;
 
-	(void)flags;
 	for (uint32_t k = 0; k < f->n->n; k++)
 		if (mk_jid_eq(f->n->to[k].jid, contact))
 			return;

@@ -147,14 +147,13 @@ static int check_effect(struct call *c, const struct node *n, const char *jid)
 	return err == 0 && *right < SUB_UNDECIDED ? refuse(c, MK_ERR_NOT_ACCEPTABLE, NULL, NULL) : err;
 }
 
-int subscribers_set(struct call *c, const struct mk_elem *e, struct mk_elem *answer)
+int subscribers_set(struct call *c, const struct mk_elem *e, struct mk_elem *)
 {
 	struct sub_change *changes = mk_arena_alloc(c->arena, MOST_CHANGES * sizeof *changes);
 	uint32_t count = 0;
 	struct node n;
 	int err = node_own(c, mk_elem_attr(e, "node"), &n);
 
-	(void)answer;
 	if (err == 0)
 		err = read_sub_changes(c, e, changes, &count);
 	for (uint32_t k = 0; err == 0 && k < count; k++)
@@ -365,7 +364,7 @@ static bool is_too_many(struct call *c, const struct affiliate *all, uint32_t n,
 	return then > n && then > conf->max_affiliations;
 }
 
-int affiliates_set(struct call *c, const struct mk_elem *e, struct mk_elem *answer)
+int affiliates_set(struct call *c, const struct mk_elem *e, struct mk_elem *)
 {
 	struct affiliate *changes = mk_arena_alloc(c->arena, (MOST_CHANGES + 1) * sizeof *changes);
 	struct affiliate *all = NULL;
@@ -373,7 +372,6 @@ int affiliates_set(struct call *c, const struct mk_elem *e, struct mk_elem *answ
 	struct node n;
 	int err = node_own(c, mk_elem_attr(e, "node"), &n);
 
-	(void)answer;
 	if (err == 0)
 		err = read_affil_changes(c, &n, e, changes, &count);
 	if (err == 0)

@@ -266,13 +266,12 @@ int options_get(struct call *c, const struct mk_elem *e, struct mk_elem *answer)
 	return 0;
 }
 
-int options_set(struct call *c, const struct mk_elem *e, struct mk_elem *answer)
+int options_set(struct call *c, const struct mk_elem *e, struct mk_elem *)
 {
 	struct node n;
 	struct sub s = { 0 };
 	int err = named_sub(c, e, &n, &s);
 
-	(void)answer;
 	if (err == 0)
 		err = options_read(c, e, &s);
 	return err == 0 ? sub_keep(c, &n, &s) : err;

@@ -240,13 +240,12 @@ static enum mk_verdict on_event(struct mk_inst *i, struct mk_ev_stanza *ev)
 
 struct asking { struct mk_inst *inst; struct mk_str bytes; };
 
-static void ask_one(const struct mk_jid *contact, uint32_t flags, void *arg)
+static void ask_one(const struct mk_jid *contact, uint32_t, void *arg)
 {
 	const struct asking *a = arg;
 	const struct mk_cluster_msg m = { .size = sizeof m, .version = 1, .name = ASK,
 		.node = MK_CLUSTER_HOME, .about = contact, .bytes = a->bytes };
 
-	(void)flags;
 	if (pep_is_served(a->inst, contact))
 		mk_region_tell(a->inst, &m);
 }
@@ -307,12 +306,10 @@ static void look(struct mk_inst *i, struct mk_session *s)
 	ask_contacts(i, s, &w);
 }
 
-static void look_soon(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *bare, void *data)
+static void look_soon(struct mk_inst *i, struct mk_entity *, const struct mk_jid *, void *data)
 {
 	struct mk_session *s = data;
 
-	(void)e;
-	(void)bare;
 	look(i, s);
 	mk_session_unref(&s);
 }
@@ -357,7 +354,7 @@ static enum mk_verdict on_presence(struct mk_inst *i, struct mk_ev_stanza *ev)
 
 /* ---- somebody has become a contact ------------------------------------------------------------------- */
 
-static void greet_contact(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *bare, void *data)
+static void greet_contact(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *, void *data)
 {
 	struct mk_jid *contact = data;
 	struct mk_inst *ri;
@@ -365,7 +362,6 @@ static void greet_contact(struct mk_inst *i, struct mk_entity *e, const struct m
 	int flags = r != NULL ? r->flags(ri, e, contact) : 0;
 	struct wanted w;
 
-	(void)bare;
 	for (struct mk_session *s = flags > 0 && (flags & MK_ROSTER_TO) ? mk_entity_sessions(e) : NULL;
 	     s != NULL; s = mk_session_next(s)) {
 		if (!mk_session_is_open(s) || !mk_session_is_available(s) || !read_wanted(i, s, &w) ||
@@ -385,15 +381,13 @@ static void on_gained(struct mk_inst *i, const struct mk_jid *user, const struct
 
 /* ---- at the home of who is asked ---------------------------------------------------------- */
 
-static void on_ask(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
-	struct mk_cluster_question *q)
+static void on_ask(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *,
+	struct mk_cluster_question *)
 {
 	const char *nodes[MOST_NODES], *line = m->bytes.p, *end = line + m->bytes.n, *next;
 	struct interest w = { .nodes = nodes, .sees_presence = true };
 	struct mk_jid *client = NULL;
 
-	(void)e;
-	(void)q;
 	for (; line < end && (next = memchr(line, '\n', (size_t)(end - line))) != NULL; line = next + 1) {
 		struct mk_str s = { line, (size_t)(next - line) };
 		if (client == NULL && mk_jid_parse(s, &client) < 0)
@@ -645,13 +639,12 @@ static struct mk_str features_of(const struct wanted *w)
 
 static void client_fini(void *data) { mk_intern_release(&((struct client *)data)->carried); }
 
-static int client_pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_session *s,
+static int client_pack(struct mk_inst *i, const struct mk_entity *, const struct mk_session *s,
 	const void *data, struct mk_pack *p)
 {
 	const struct client *of = data;
 	struct wanted w;
 
-	(void)e;
 	if (!read_wanted(i, s, &w) || w.hash != of->asked)
 		w.n = 0;
 	mk_pack_int(p, (int64_t)of->asked);
@@ -659,13 +652,12 @@ static int client_pack(struct mk_inst *i, const struct mk_entity *e, const struc
 	return 0;
 }
 
-static int client_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *s, void *data,
+static int client_unpack(struct mk_inst *, struct mk_entity *, struct mk_session *, void *data,
 	struct mk_unpack *u, uint32_t)
 {
 	struct client *of = data;
 	struct mk_str features;
 
-	(void)i, (void)e, (void)s;
 	of->asked = (uint64_t)mk_unpack_int(u, INT64_MIN, INT64_MAX);
 	features = mk_unpack_str(u);
 	if (features.n != 0)
@@ -673,29 +665,22 @@ static int client_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_sessi
 	return 0;
 }
 
-static int far_pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_session *s,
+static int far_pack(struct mk_inst *, const struct mk_entity *, const struct mk_session *,
 	const void *data, struct mk_pack *p)
 {
 	const struct far *f = data;
 
-	(void)i;
-	(void)e;
-	(void)s;
 	mk_pack_int(p, f->n);
 	for (uint32_t k = 0; k < f->n; k++)
 		mk_pack_stanza(p, f->v[k]);
 	return 0;
 }
 
-static int far_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *s, void *data,
-	struct mk_unpack *u, uint32_t version)
+static int far_unpack(struct mk_inst *, struct mk_entity *e, struct mk_session *, void *,
+	struct mk_unpack *u, uint32_t)
 {
 	uint32_t n = mk_unpack_count(u);
 
-	(void)i;
-	(void)s;
-	(void)data;
-	(void)version;
 	for (uint32_t k = 0; k < n; k++) {
 		struct mk_stanza *presence = mk_unpack_stanza(u);
 		if (presence != NULL && mk_stanza_from(presence) != NULL)
@@ -706,23 +691,21 @@ static int far_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session 
 }
 
 /* Without it, clients of other servers would get the last items again. */
-static int greeted_pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_session *s,
+static int greeted_pack(struct mk_inst *, const struct mk_entity *, const struct mk_session *,
 	const void *data, struct mk_pack *p)
 {
 	const struct greeted *g = data;
 
-	(void)i, (void)e, (void)s;
 	for (uint32_t k = 0; k < GREETED; k++)
 		mk_pack_int(p, (int64_t)g->v[k]);
 	return 0;
 }
 
-static int greeted_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *s, void *data,
-	struct mk_unpack *u, uint32_t version)
+static int greeted_unpack(struct mk_inst *, struct mk_entity *, struct mk_session *, void *data,
+	struct mk_unpack *u, uint32_t)
 {
 	struct greeted *g = data;
 
-	(void)i, (void)e, (void)s, (void)version;
 	for (uint32_t k = 0; k < GREETED; k++) {
 		uint64_t hash = (uint64_t)mk_unpack_int(u, INT64_MIN, INT64_MAX);
 		if (hash != 0)

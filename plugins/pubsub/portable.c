@@ -226,14 +226,13 @@ static int write_service(struct mk_inst *i, struct mk_store *st, const struct mk
 	return (mk_portable_is_compared(p) ? write_nodes : write)(i, st, service, p);
 }
 
-static int name_service(struct mk_inst *i, struct mk_store *st, struct mk_str domain,
+static int name_service(struct mk_inst *i, struct mk_store *, struct mk_str domain,
 	mk_portable_address_fn *fn, void *arg)
 {
 	const struct pubsub_conf *conf = mk_inst_conf(i);
 	struct mk_jid *service = NULL;
 	const int r = mk_claim_address(conf->host, domain, &service) == 0 ? fn(arg, mk_jid_bare(service)) : 0;
 
-	(void)st;
 	mk_jid_unref(&service);
 	return r;
 }

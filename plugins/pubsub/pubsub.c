@@ -71,11 +71,10 @@ static const struct mk_metric *const metrics[] = { &m_published, &m_notified, &m
 /* ---- the service ----------------------------------------------------------------------------- */
 
 /* Requests about one node run one after the other. So does the presence of one user. */
-static struct mk_str node_asked(struct mk_inst *i, const struct mk_stanza *s)
+static struct mk_str node_asked(struct mk_inst *, const struct mk_stanza *s)
 {
 	const struct mk_elem *e = mk_elem_first(mk_stanza_elem(s));
 
-	(void)i;
 	if (mk_stanza_kind(s) == MK_PRESENCE && mk_stanza_from(s) != NULL)
 		return mk_jid_bare(mk_stanza_from(s));
 	if (e != NULL && mk_elem_is(e, "presence", NS_OWN))
@@ -100,7 +99,7 @@ static enum mk_verdict on_stanza(struct mk_inst *i, struct mk_ev_stanza *ev)
 
 /* ---- accounts that are gone ------------------------------------------------------------------ */
 
-static int disown_node(struct call *c, const struct node *n, void *arg)
+static int disown_node(struct call *c, const struct node *n, void *)
 {
 	struct node orphan = *n;
 	struct affiliate *a;
@@ -108,7 +107,6 @@ static int disown_node(struct call *c, const struct node *n, void *arg)
 	bool has_owner = false;
 	int err = affils_read(c, n->name, NULL, &a, &count);
 
-	(void)arg;
 	for (uint32_t m = 0; err == 0 && m < count; m++)
 		has_owner |= a[m].affil == AFFIL_OWNER && strcmp(a[m].jid, n->creator) != 0;
 	orphan.creator = NULL;

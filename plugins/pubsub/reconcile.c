@@ -319,9 +319,8 @@ static void add_wanted(void *arg, const char *node)
 		u->wanted[u->wanted_n++] = mk_arena_strdup(u->arena, node);
 }
 
-static void note_if_lost(const struct mk_jid *contact, uint32_t flags, void *is_any_lost)
+static void note_if_lost(const struct mk_jid *contact, uint32_t, void *is_any_lost)
 {
-	(void)flags;
 	*(bool *)is_any_lost |= mk_cluster_was_at(contact, MK_CLUSTER_ALL);
 }
 

@@ -144,7 +144,7 @@ static int configure_get(struct call *c, const struct mk_elem *e, struct mk_elem
 	return err == 0 && n.config.node_type == TYPE_COLLECTION ? children_field(c, n.name, x) : err;
 }
 
-static int configure_set(struct call *c, const struct mk_elem *e, struct mk_elem *answer)
+static int configure_set(struct call *c, const struct mk_elem *e, struct mk_elem *)
 {
 	const struct mk_elem *x = mk_elem_child(e, "x", MK_NS_FORM);
 	const char *name = mk_elem_attr(e, "node");
@@ -152,7 +152,6 @@ static int configure_set(struct call *c, const struct mk_elem *e, struct mk_elem
 	struct node n;
 	int err;
 
-	(void)answer;
 	if (x != NULL && mk_streq(mk_elem_attr(x, "type"), "cancel"))
 		return node_own(c, name, &n);
 	err = form_in(c, e, FORM_CONFIG, true, &w.form);
@@ -174,18 +173,16 @@ static int default_get(struct call *c, const struct mk_elem *e, struct mk_elem *
 	return err == 0 && config.node_type == TYPE_COLLECTION ? children_field(c, NULL, x) : err;
 }
 
-static int delete_set(struct call *c, const struct mk_elem *e, struct mk_elem *answer)
+static int delete_set(struct call *c, const struct mk_elem *e, struct mk_elem *)
 {
 	const struct mk_elem *redirect = mk_elem_child(e, "redirect", NS_OWNER);
 
-	(void)answer;
 	return node_delete(c, mk_elem_attr(e, "node"),
 		redirect != NULL ? mk_elem_attr(redirect, "uri") : NULL);
 }
 
-static int purge_set(struct call *c, const struct mk_elem *e, struct mk_elem *answer)
+static int purge_set(struct call *c, const struct mk_elem *e, struct mk_elem *)
 {
-	(void)answer;
 	return node_purge(c, mk_elem_attr(e, "node"));
 }
 
@@ -225,13 +222,12 @@ static int publish_set(struct call *c, const struct mk_elem *e, struct mk_elem *
 	return 0;
 }
 
-static int retract_set(struct call *c, const struct mk_elem *e, struct mk_elem *answer)
+static int retract_set(struct call *c, const struct mk_elem *e, struct mk_elem *)
 {
 	const struct mk_elem *item = mk_elem_child(e, "item", NS_PUBSUB);
 	const char *notify = mk_elem_attr(e, "notify");
 	bool tells = false;
 
-	(void)answer;
 	if (notify != NULL && mk_form_bool(mk_strz(notify), &tells) < 0)
 		return refuse(c, MK_ERR_BAD_REQUEST, NULL, NULL);
 	if (item != NULL && (mk_elem_first(item) != NULL || mk_elem_next(item) != NULL) &&
@@ -510,9 +506,8 @@ static int run(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 	return err == REFUSED ? 0 : err;
 }
 
-static void has_run(struct mk_inst *i, struct mk_iq_req *r, int err)
+static void has_run(struct mk_inst *, struct mk_iq_req *r, int err)
 {
-	(void)i;
 	if (err == 0 && *mk_iq_data(r) != NULL)
 		push_send(r, *mk_iq_data(r));
 }
@@ -540,11 +535,10 @@ static enum mk_verdict approve(struct mk_inst *i, struct mk_ev_stanza *ev, struc
 	return MK_FAIL;
 }
 
-enum mk_verdict approval_message(struct mk_inst *i, struct mk_ev_stanza *ev)
+enum mk_verdict approval_message(struct mk_inst *, struct mk_ev_stanza *ev)
 {
 	const struct mk_elem *x = mk_form_find(mk_stanza_elem(ev->stanza), FORM_APPROVAL);
 
-	(void)i;
 	if (x == NULL || mk_stanza_type(ev->stanza) == MK_TYPE_ERROR)
 		return MK_NEXT;
 	/* Cancelled: the request goes on waiting. */

@@ -294,12 +294,11 @@ static enum mk_verdict on_out(struct mk_inst *i, struct mk_ev_stanza *ev)
 
 /* ---- to another process ---------------------------------------------------------------------- */
 
-static int notes_pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_session *s,
+static int notes_pack(struct mk_inst *, const struct mk_entity *, const struct mk_session *,
 	const void *data, struct mk_pack *p)
 {
 	const struct notes *l = data;
 
-	(void)i, (void)e, (void)s;
 	mk_pack_int(p, l->n);
 	for (const struct note *n = l->v; n < l->v + l->n; n++) {
 		mk_pack_int(p, (int64_t)n->key);
@@ -308,12 +307,11 @@ static int notes_pack(struct mk_inst *i, const struct mk_entity *e, const struct
 	return 0;
 }
 
-static int notes_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *s, void *data,
-	struct mk_unpack *u, uint32_t version)
+static int notes_unpack(struct mk_inst *i, struct mk_entity *, struct mk_session *s, void *data,
+	struct mk_unpack *u, uint32_t)
 {
 	struct notes *l = data;
 
-	(void)e, (void)version;
 	for (uint32_t left = mk_unpack_count(u); left > 0; left--) {
 		struct note n = { .key = (uint64_t)mk_unpack_int(u, INT64_MIN, INT64_MAX) };
 

@@ -431,7 +431,7 @@ int nodes_count(struct call *c, const char *creator, uint32_t limit, uint64_t *n
 	return status_rows(c, mk_count_rows(c->st, &node_table, partition, &r, n_out));
 }
 
-int nodes_orphan(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, struct mk_str domain)
+int nodes_orphan(struct mk_inst *, struct mk_store *st, const struct mk_jid *user, struct mk_str domain)
 {
 	const struct mk_value partition[] = { mk_text(domain), mk_textz("") };
 	const struct mk_value equals[N_COLUMNS] = { [N_CREATOR] = mk_text(mk_jid_bare(user)) };
@@ -439,7 +439,6 @@ int nodes_orphan(struct mk_inst *i, struct mk_store *st, const struct mk_jid *us
 		.must_finish = true };
 	struct mk_value v[N_COLUMNS];
 
-	(void)i;
 	MK_EACH_ROW(row, st, &c) {
 		memcpy(v, row->v, sizeof v);
 		v[N_CREATOR] = mk_absent();
@@ -1299,7 +1298,7 @@ int people_erase(struct call *c)
 	return err == 0 ? erase_rows(c, &affil_table, NULL) : err;
 }
 
-static int erase_affils_at(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+static int erase_affils_at(struct mk_inst *, struct mk_store *st, const struct mk_jid *user,
 	struct mk_str domain)
 {
 	const struct mk_value key = mk_text(domain);
@@ -1307,7 +1306,6 @@ static int erase_affils_at(struct mk_inst *i, struct mk_store *st, const struct 
 	struct mk_cursor c = { .table = &affil_table, .partition = &key, .equals = equals,
 		.must_finish = true };
 
-	(void)i;
 	MK_EACH_ROW(row, st, &c)
 		if (row->v[A_AFFILIATION].as.i != AFFIL_OUTCAST &&
 		    mk_delete(st, &affil_table, row->v) > MK_STORE_NOTFOUND)
@@ -1350,14 +1348,13 @@ static int export_item(const struct mk_export *e, const struct mk_row *row)
 	return is_own && row->v[I_SEQ].as.i > e->since ? e->add(e->arg, &item_table, row) : 0;
 }
 
-static int export_service(struct mk_inst *i, const struct mk_export *e)
+static int export_service(struct mk_inst *, const struct mk_export *e)
 {
 	const struct mk_value partition[] = { mk_text(mk_jid_domain(e->user)), mk_textz("") };
 	const struct mk_value equals[N_COLUMNS] = { [N_CREATOR] = mk_text(mk_jid_bare(e->user)) };
 	const struct mk_range all = { .size = sizeof all }, own = { .size = sizeof own, .equals = equals };
 	int err = mk_export_each_row(e, &node_table, partition, &own, export_node);
 
-	(void)i;
 	return err == 0 ? mk_export_each_row(e, &item_table, partition, &all, export_item) : err;
 }
 

@@ -157,14 +157,12 @@ static bool is_connected(const struct mk_entity *e, const struct mk_jid *who)
 	return false;
 }
 
-static void on_watch(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
-	struct mk_cluster_question *q)
+static void on_watch(struct mk_inst *, const struct mk_cluster_msg *m, struct mk_entity *e,
+	struct mk_cluster_question *)
 {
 	struct mk_str rest = m->bytes;
 	struct watch w = { .who = next_address(&rest) };
 
-	(void)i;
-	(void)q;
 	w.place = next_address(&rest);
 	w.node = copy_of(rest);
 	if (w.who != NULL && w.place != NULL && is_connected(e, w.who)) {
@@ -199,9 +197,8 @@ void tie_leave(struct mk_session *s)
 		mk_entity_slot_clear(e, watches_slot);
 }
 
-static void on_close(struct mk_inst *i, const struct mk_ev_session *ev)
+static void on_close(struct mk_inst *, const struct mk_ev_session *ev)
 {
-	(void)i;
 	if (ev->reason != MK_CLOSE_MOVED)
 		tie_leave(ev->session);
 }
@@ -253,15 +250,12 @@ static uint32_t far_bit(const struct mk_jid *account, struct mk_str user)
 	return mk_fnv32(mk_fnv32(MK_FNV32_INIT, mk_jid_bare(account)), user) % FAR_BITS;
 }
 
-static void on_far(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
-	struct mk_cluster_question *q)
+static void on_far(struct mk_inst *, const struct mk_cluster_msg *m, struct mk_entity *,
+	struct mk_cluster_question *)
 {
 	struct far_ties *f = mk_worker_slot(far_slot);
 	uint32_t bit = far_bit(m->about, m->bytes);
 
-	(void)i;
-	(void)e;
-	(void)q;
 	f->bits[bit / 8] |= (uint8_t)(1u << bit % 8);
 }
 
@@ -366,14 +360,11 @@ enum mk_verdict tie_message(struct mk_ev_stanza *ev)
 
 /* ---- life ------------------------------------------------------------------------------------ */
 
-static int watches_pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_session *s,
+static int watches_pack(struct mk_inst *, const struct mk_entity *, const struct mk_session *,
 	const void *data, struct mk_pack *p)
 {
 	const struct watches *all = data;
 
-	(void)i;
-	(void)e;
-	(void)s;
 	mk_pack_int(p, all->n);
 	for (uint32_t k = 0; k < all->n; k++) {
 		mk_pack_jid(p, all->v[k].who);
@@ -383,13 +374,9 @@ static int watches_pack(struct mk_inst *i, const struct mk_entity *e, const stru
 	return 0;
 }
 
-static int watches_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *s, void *data,
-	struct mk_unpack *u, uint32_t version)
+static int watches_unpack(struct mk_inst *, struct mk_entity *, struct mk_session *, void *data,
+	struct mk_unpack *u, uint32_t)
 {
-	(void)i;
-	(void)e;
-	(void)s;
-	(void)version;
 	for (uint32_t n = mk_unpack_count(u); n > 0; n--) {
 		struct watch w = { .who = mk_unpack_jid(u) };
 		w.place = mk_unpack_jid(u);
@@ -402,21 +389,19 @@ static int watches_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_sess
 	return 0;
 }
 
-static int far_pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_session *s,
+static int far_pack(struct mk_inst *, const struct mk_entity *, const struct mk_session *,
 	const void *data, struct mk_pack *p)
 {
-	(void)i, (void)e, (void)s;
 	mk_pack_str(p, (struct mk_str){ data, sizeof(struct far_ties) });
 	return 0;
 }
 
-static int far_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *s, void *data,
-	struct mk_unpack *u, uint32_t version)
+static int far_unpack(struct mk_inst *, struct mk_entity *, struct mk_session *, void *data,
+	struct mk_unpack *u, uint32_t)
 {
 	struct far_ties *f = data;
 	struct mk_str bits = mk_unpack_str(u);
 
-	(void)i, (void)e, (void)s, (void)version;
 	if (bits.n != sizeof f->bits)
 		return -MK_EINVAL;
 	for (size_t k = 0; k < bits.n; k++)

@@ -218,7 +218,7 @@ static void take_state(struct call *c, const struct mk_elem *e)
 			add_device(c, (uint64_t)hash);
 }
 
-static void on_shared(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *entity,
+static void on_shared(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
 	struct mk_jid *caller;
@@ -226,7 +226,6 @@ static void on_shared(struct mk_inst *i, const struct mk_cluster_msg *m, struct 
 	struct mk_str key;
 	void *call;
 
-	(void)entity;
 	if (q != NULL)
 		mk_cluster_answer(&q, 0, MK_STR_NONE);
 	if (m->about == NULL || mk_elem_read(mk_turn_arena(), m->bytes, &e) < 0 ||

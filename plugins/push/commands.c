@@ -45,10 +45,8 @@ static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 
 /* ---- push remove --------------------------------------------------------------------------- */
 
-static void on_removed(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *user, void *data)
+static void on_removed(struct mk_inst *i, struct mk_entity *, const struct mk_jid *user, void *)
 {
-	(void)e;
-	(void)data;
 	devices_changed(i, user);
 }
 

@@ -114,7 +114,7 @@ static const char *describe(const struct mk_elem *error, const char *condition)
 }
 
 /* A service that does not know pings has been reached all the same. */
-static void on_pong(struct mk_inst *i, const struct mk_stanza *answer, void *data)
+static void on_pong(struct mk_inst *, const struct mk_stanza *answer, void *data)
 {
 	static const char *const faults[] = { "remote-server-not-found", "remote-server-timeout",
 		"policy-violation", "not-allowed" };
@@ -123,7 +123,6 @@ static void on_pong(struct mk_inst *i, const struct mk_stanza *answer, void *dat
 	const char *fault = answer != NULL ? "" : NO_ANSWER;
 	struct mk_cluster_question *q = data;
 
-	(void)i;
 	for (size_t k = 0; e != NULL && k < sizeof faults / sizeof faults[0]; k++)
 		if (mk_elem_child(e, faults[k], NS_STANZAS) != NULL)
 			fault = describe(e, faults[k]);
@@ -131,13 +130,12 @@ static void on_pong(struct mk_inst *i, const struct mk_stanza *answer, void *dat
 }
 
 /* At the account's home, so the ping and its answer take the way of a notification. */
-static void on_ping(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void on_ping(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
 	struct mk_stanza *s;
 	struct mk_jid *to;
 
-	(void)e;
 	if (q == NULL)
 		return;
 	if (m->about == NULL || mk_jid_parse(m->bytes, &to) < 0) {
@@ -155,9 +153,8 @@ int health_start(struct mk_inst *i)
 	return mk_cluster_handle(i, "ping", 1, on_ping);
 }
 
-static void on_reply(struct mk_inst *i, const struct mk_cluster_reply *r, size_t n, void *call)
+static void on_reply(struct mk_inst *, const struct mk_cluster_reply *r, size_t n, void *call)
 {
-	(void)i;
 	if (r == NULL || n == 0 || r->err < 0)
 		mk_probe_reply(call, NO_ANSWER);
 	else

@@ -28,11 +28,10 @@ int known_load(struct mk_module *m)
 	return mk_slot_register(m, &of_entity, &entity_slot);
 }
 
-static void forget_slot(struct mk_inst *i, struct mk_entity *e, bool is_named)
+static void forget_slot(struct mk_inst *i, struct mk_entity *e, bool)
 {
 	struct here *h = mk_entity_slot_peek(e, entity_slot);
 
-	(void)is_named;
 	mk_entity_heed(i, e);
 	if (h != NULL)
 		devices_free(&h->devices);

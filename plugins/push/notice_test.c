@@ -26,7 +26,7 @@ static struct mk_stanza *stanza(struct mk_arena *a, const char *xml)
 	return s;
 }
 
-static void test_what_is_notable(void **state)
+static void test_what_is_notable(void **)
 {
 	static const struct { const char *xml; bool is; } rows[] = {
 		{ CHAT(BODY), true },
@@ -54,7 +54,6 @@ static void test_what_is_notable(void **state)
 		{ ROOM("coven@chat.shakespeare.lit", BODY), true },
 	};
 
-	(void)state;
 	for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
 		struct mk_arena *a = mk_arena_new();
 		struct mk_stanza *s = stanza(a, rows[i].xml);
@@ -65,7 +64,7 @@ static void test_what_is_notable(void **state)
 	}
 }
 
-static void test_filters(void **state)
+static void test_filters(void **)
 {
 	static const char enable[] = "<enable xmlns='urn:xmpp:push:0' jid='push.example' node='n'>"
 		"<muted xmlns='tigase:push:filter:muted:0'><item jid='Tybalt@capulet.lit'/><item/></muted>"
@@ -92,7 +91,6 @@ static void test_filters(void **state)
 	struct mk_elem *e;
 	struct mk_jid *juliet;
 
-	(void)state;
 	assert_int_equal(mk_elem_read(a, mk_strz(enable), &e), 0);
 	assert_int_equal(mk_jid_parsez("juliet@capulet.lit", &juliet), 0);
 	for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
@@ -108,7 +106,7 @@ static void test_filters(void **state)
 #define NOTIFY(inner) "<notify xmlns='urn:xmpp:notification-settings:1'>" inner "</notify>"
 
 /* XEP-0492 2, 3 */
-static void test_settings_for_chats(void **state)
+static void test_settings_for_chats(void **)
 {
 	static const struct { const char *xml; enum chat_when when; } rows[] = {
 		{ NOTIFY("<never/>"), CHAT_NEVER }, { NOTIFY("<always/>"), CHAT_ALWAYS }, { NOTIFY(""), CHAT_ALWAYS },
@@ -125,7 +123,6 @@ static void test_settings_for_chats(void **state)
 	struct chat chat = { .when = CHAT_MENTIONED, .nick = "Juliet" };
 	struct mk_jid *juliet;
 
-	(void)state;
 	for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
 		assert_int_equal(mk_elem_read(a, mk_strz(rows[i].xml), &e), 0);
 		if (chat_when(e) != rows[i].when)
@@ -142,7 +139,7 @@ static void test_settings_for_chats(void **state)
 	mk_arena_free(&a);
 }
 
-static void test_errors_that_end_it(void **state)
+static void test_errors_that_end_it(void **)
 {
 	static const struct { const char *xml; bool is; } rows[] = {
 		{ ERROR("cancel", "item-not-found"), true },
@@ -156,7 +153,6 @@ static void test_errors_that_end_it(void **state)
 		{ "<iq xmlns='jabber:client' type='result' id='1'/>", false },
 	};
 
-	(void)state;
 	for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
 		struct mk_arena *a = mk_arena_new();
 		struct mk_stanza *s = stanza(a, rows[i].xml);
@@ -167,7 +163,7 @@ static void test_errors_that_end_it(void **state)
 	}
 }
 
-static void test_a_service_that_stops(void **state)
+static void test_a_service_that_stops(void **)
 {
 	struct mk_arena *a = mk_arena_new();
 	struct mk_stanza *s = stanza(a, "<message xmlns='jabber:client' from='push-5.client.example'>"
@@ -175,7 +171,6 @@ static void test_a_service_that_stops(void **state)
 		"<affiliation jid='user@example.com' affiliation='none'/></pubsub></message>");
 	const char *node = NULL;
 
-	(void)state;
 	assert_true(push_is_stopped(s, &node));
 	assert_string_equal(node, "yxs32uqsflafdk3iuqo");
 	mk_stanza_unref(&s);

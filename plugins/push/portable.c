@@ -53,12 +53,11 @@ static int read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *use
 	return count(r, p);
 }
 
-static int remove_device(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+static int remove_device(struct mk_inst *, struct mk_store *st, const struct mk_jid *user,
 	const struct mk_elem *e, struct mk_portable *p)
 {
 	struct device d = { 0 };
 
-	(void)i;
 	if (device_parse(mk_store_arena(st), e, &d) != NULL)
 		return -MK_EINVAL;
 	int r = was_enabled_here(st, user, &d);

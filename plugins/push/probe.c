@@ -79,11 +79,10 @@ static void on_result(const char *result, const char *detail, void *data)
 	call_unref(c);
 }
 
-static void look(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *user, void *data)
+static void look(struct mk_inst *i, struct mk_entity *, const struct mk_jid *user, void *data)
 {
 	struct call *c = data;
 
-	(void)e;
 	pthread_mutex_lock(&c->lock);
 	for (uint32_t k = 0; k < c->n; k++) {
 		const struct device *d = &c->v[k].device;

@@ -537,9 +537,8 @@ static enum mk_verdict on_sent(struct mk_inst *i, struct mk_ev_stanza *ev)
 }
 
 /* A MUC Light room tells its creator, too, that he was added; with the id of his request. */
-static enum mk_verdict on_request(struct mk_inst *i, struct mk_ev_stanza *ev)
+static enum mk_verdict on_request(struct mk_inst *, struct mk_ev_stanza *ev)
 {
-	(void)i;
 	if (mk_stanza_type(ev->stanza) == MK_TYPE_SET && ev->session != NULL &&
 	    mk_elem_child(mk_stanza_elem(ev->stanza), "query", "urn:xmpp:muclight:0#create") != NULL)
 		known_note_sent(ev->entity, ev->to, ev->stanza);
@@ -922,17 +921,15 @@ static enum mk_verdict on_enable(struct mk_inst *i, struct mk_iq_req *r)
 	return mk_iq_job_then(r, enable, changed);
 }
 
-static int disable(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
+static int disable(struct mk_inst *, struct mk_iq_req *r, struct mk_store *st)
 {
-	(void)i;
 	return device_disable(st, mk_iq_to(r), *mk_iq_data(r), mk_elem_attr(mk_iq_payload(r), "node"));
 }
 
-static enum mk_verdict on_disable(struct mk_inst *i, struct mk_iq_req *r)
+static enum mk_verdict on_disable(struct mk_inst *, struct mk_iq_req *r)
 {
 	const char *service = device_service(mk_iq_arena(r), mk_iq_payload(r));
 
-	(void)i;
 	if (service == NULL)
 		return refuse(r, "jid is required");
 	*mk_iq_data(r) = (void *)service;
@@ -960,22 +957,16 @@ static void on_said(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk
 
 /* ---- settings for chats ---------------------------------------------------------------------- */
 
-static bool wants(struct mk_inst *i, const struct mk_jid *service, const char *node)
+static bool wants(struct mk_inst *, const struct mk_jid *service, const char *node)
 {
-	(void)i;
 	return mk_jid_local(service).n != 0 && strcmp(node, CHATS_NODE) == 0;
 }
 
 /* They are cached with the devices. */
-static void chats_changed(struct mk_inst *i, struct mk_store *st, enum mk_pubsub_event what,
-	const struct mk_jid *service, const char *node, const struct mk_pubsub_item *item,
-	const struct mk_jid *by)
+static void chats_changed(struct mk_inst *i, struct mk_store *, enum mk_pubsub_event,
+	const struct mk_jid *service, const char *, const struct mk_pubsub_item *,
+	const struct mk_jid *)
 {
-	(void)st;
-	(void)what;
-	(void)node;
-	(void)item;
-	(void)by;
 	known_forget_everywhere(i, service);
 }
 

@@ -194,7 +194,7 @@ static void hand_over(struct mk_inst *i, struct retry *r)
 
 static char *copy(struct mk_str s) { return mk_strndup(s.n != 0 ? s.p : "", s.n); }
 
-static void on_moved(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *entity,
+static void on_moved(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
 	struct mk_elem *e;
@@ -204,7 +204,6 @@ static void on_moved(struct mk_inst *i, const struct mk_cluster_msg *m, struct m
 		mk_parse_int(mk_strz(mk_elem_attr(e, "step")), CALL_NONE, CALL_ANSWERED, &step) == 0 &&
 		mk_parse_int(mk_strz(mk_elem_attr(e, "count")), 0, INT32_MAX, &count) == 0;
 
-	(void)entity;
 	if (q != NULL)
 		mk_cluster_answer(&q, is_valid ? 0 : -MK_EINVAL, MK_STR_NONE);
 	if (!is_valid)
@@ -280,12 +279,11 @@ bool retry_later(struct mk_inst *i, struct retry **rp, int64_t min_ms)
 }
 
 /* A device that connects gets its messages. */
-static void on_connected(struct mk_inst *i, const struct mk_ev_session *ev)
+static void on_connected(struct mk_inst *, const struct mk_ev_session *ev)
 {
 	const struct mk_jid *client = mk_session_jid(ev->session);
 	struct retry *r = next_of(client, NULL);
 
-	(void)i;
 	while (r != NULL) {
 		if (!mk_str_eqz(mk_jid_resource(client), r->client)) {
 			r = next_of(client, r);
@@ -315,12 +313,11 @@ static void queue_fini(void *data)
 	}
 }
 
-static int queue_pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_session *s,
+static int queue_pack(struct mk_inst *, const struct mk_entity *, const struct mk_session *,
 	const void *data, struct mk_pack *p)
 {
 	struct queue *q = (struct queue *)data;
 
-	(void)i, (void)e, (void)s;
 	mk_pack_int(p, mk_worker_here());
 	MK_MAP_EACH(n, &q->waiting) {
 		const struct retry *r = retry_of(n);
@@ -337,12 +334,11 @@ static int queue_pack(struct mk_inst *i, const struct mk_entity *e, const struct
 	return 0;
 }
 
-static int queue_unpack(struct mk_inst *any, struct mk_entity *e, struct mk_session *s, void *data,
-	struct mk_unpack *u, uint32_t version)
+static int queue_unpack(struct mk_inst *, struct mk_entity *, struct mk_session *, void *data,
+	struct mk_unpack *u, uint32_t)
 {
 	struct mk_jid *user;
 
-	(void)any, (void)e, (void)s, (void)version;
 	/* All workers see it if their number has changed, and only one may take it. */
 	if (mk_unpack_int(u, 0, UINT32_MAX) % atomic_load(&workers) != mk_worker_here())
 		return 0;

@@ -37,14 +37,13 @@ static void end(struct accepted *a, const char *why)
 
 static bool is_full(const struct accepted *a) { return a->frames >= FRAMES_MAX || a->bytes >= BYTES_MAX; }
 
-static void answered(struct mk_inst *i, const struct mk_cluster_reply *replies, size_t n, void *data)
+static void answered(struct mk_inst *, const struct mk_cluster_reply *replies, size_t n, void *data)
 {
 	struct passed *x = data;
 	struct accepted *a = x->by;
 	struct mk_buf shortage = { 0 };
 	int err = replies != NULL && n == 1 ? replies[0].err : -MK_ECLOSED;
 
-	(void)i;
 	a->frames--;
 	a->bytes -= x->bytes;
 	mk_free(x);
@@ -101,11 +100,10 @@ static void on_opened(struct conn *c)
 	conn_set_data(c, a);
 }
 
-static void on_closed(struct conn *c, const char *why)
+static void on_closed(struct conn *c, const char *)
 {
 	struct accepted *a = conn_data(c);
 
-	(void)why;
 	if (a == NULL)
 		return;
 	a->conn = NULL;

@@ -8,13 +8,12 @@
 
 #define ASK_MS 10000
 
-static int serve_members(struct mk_store *st, region_id from, struct mk_str request, struct mk_str *reply_out)
+static int serve_members(struct mk_store *st, region_id, struct mk_str request, struct mk_str *)
 {
 	struct membership *heard = membership_new();
 	struct reader in = reader_of(request);
 	int r = membership_get_members(&in, heard) ? registry_merge(st, heard) : -MK_EINVAL;
 
-	(void)from, (void)reply_out;
 	membership_free(&heard);
 	return r;
 }

@@ -112,12 +112,11 @@ static void on_frame(struct conn *c, struct mk_str bytes)
 		channel_close(ch, NULL);
 }
 
-static void on_closed(struct conn *c, const char *why)
+static void on_closed(struct conn *c, const char *)
 {
 	struct channel *ch = conn_data(c);
 	struct mk_carried *end;
 
-	(void)why;
 	if (ch == NULL)
 		return;
 	end = ch->end;
@@ -178,15 +177,13 @@ static int call(struct mk_store *st, unsigned region, bool is_command, struct mk
 	return rpc_call(st, (region_id)region, is_command ? COMMAND : QUESTION, request, reply_out, limit_ms);
 }
 
-static int on_command(struct mk_store *st, region_id from, struct mk_str request, struct mk_str *reply_out)
+static int on_command(struct mk_store *st, region_id, struct mk_str request, struct mk_str *reply_out)
 {
-	(void)from;
 	return mk_region_run_command(st, request, reply_out);
 }
 
-static int on_question(struct mk_store *st, region_id from, struct mk_str request, struct mk_str *reply_out)
+static int on_question(struct mk_store *st, region_id, struct mk_str request, struct mk_str *reply_out)
 {
-	(void)from;
 	return mk_region_answer(st, request, reply_out);
 }
 

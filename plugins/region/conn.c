@@ -392,18 +392,17 @@ static int connect_link(struct conn *c)
 		.name = name }, &link_ops, c, &c->link);
 }
 
-static void report_failure(struct mk_inst *i, void *answer, void *data)
+static void report_failure(struct mk_inst *, void *answer, void *data)
 {
 	struct conn *c = data;
 
-	(void)i;
 	if (answer == NULL)
 		atomic_store(&is_stopping, true);
 	end(c, answer != NULL ? c->failure : stopping);
 	release(c);
 }
 
-static void keep_answer(void *answer) { (void)answer; }
+static void keep_answer(void *) { }
 
 struct conn *conn_open(region_id to, const char *service, const struct conn_ops *ops, void *data)
 {
@@ -444,11 +443,10 @@ void conn_pause(struct conn *c)
 		mk_link_pause(c->link);
 }
 
-static void on_resumption(struct mk_inst *i, void *data)
+static void on_resumption(struct mk_inst *, void *data)
 {
 	struct conn *c = data;
 
-	(void)i;
 	c->resumption = NULL;
 	c->holds++;
 	deliver_kept(c);

@@ -20,11 +20,10 @@
 
 struct contents { region_id region; unsigned long long accounts, rooms, hosts; };
 
-static void count_host(void *contents, const char *host, region_id r)
+static void count_host(void *contents, const char *, region_id r)
 {
 	struct contents *x = contents;
 
-	(void)host;
 	x->hosts += r == x->region;
 }
 
@@ -36,11 +35,10 @@ static struct contents contents_of(region_id r)
 	return x;
 }
 
-static int serve_flush(struct mk_store *st, region_id from, struct mk_str request, struct mk_str *reply_out)
+static int serve_flush(struct mk_store *, region_id, struct mk_str, struct mk_str *)
 {
 	int r = 0;
 
-	(void)st, (void)from, (void)request, (void)reply_out;
 	for (region_id to = 1; r == 0 && to <= REGION_MAX; to++)
 		if (to != region_self() && (region_members() >> to & 1))
 			r = queue_flush(to, FLUSH_MS);

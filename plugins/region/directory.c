@@ -86,16 +86,14 @@ int directory_read(struct mk_store *st)
 	return r == 0 ? 0 : -MK_EAGAIN;
 }
 
-static void read_job(struct mk_inst *i, struct mk_store *st, void *data)
+static void read_job(struct mk_inst *, struct mk_store *st, void *)
 {
-	(void)i, (void)data;
 	directory_read(st);
 }
 
-static void on_stored(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void on_stored(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
-	(void)e;
 	if (m->node != MK_CLUSTER_HERE)
 		mk_job(i, read_job, NULL, NULL);
 	if (q != NULL)
@@ -184,18 +182,16 @@ void directory_announce(struct mk_store *st, int64_t serial, region_id except)
 			rpc_call(st, to, "directory-changed", page, &reply, ANNOUNCE_MS);
 }
 
-static int serve_changed(struct mk_store *st, region_id from, struct mk_str request, struct mk_str *reply_out)
+static int serve_changed(struct mk_store *st, region_id from, struct mk_str request, struct mk_str *)
 {
 	int r = from == REGION_PRIMARY ? directory_import(st, from, request) : -MK_EPERM;
 
-	(void)reply_out;
 	return r < 0 ? r : 0;
 }
 
 /* For the changes whose announcement was missed. */
-static void poll_changes(struct mk_inst *i, struct mk_store *st)
+static void poll_changes(struct mk_inst *, struct mk_store *st)
 {
-	(void)i;
 	if (region_self() == REGION_NONE)
 		return;
 	directory_read(st);
@@ -207,9 +203,8 @@ static void poll_changes(struct mk_inst *i, struct mk_store *st)
 
 /* ---- start and stop -------------------------------------------------------------------- */
 
-static int read_page(struct mk_inst *i, struct mk_store *st, void *data)
+static int read_page(struct mk_inst *, struct mk_store *st, void *)
 {
-	(void)i, (void)data;
 	return changes_read(st);
 }
 

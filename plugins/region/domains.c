@@ -230,15 +230,14 @@ static int apply_all(struct mk_store *st, struct mk_str changes)
 	return result == 0 && in.n != 0 ? -MK_EAGAIN : result;
 }
 
-static int serve_changed(struct mk_store *st, region_id from, struct mk_str request, struct mk_str *reply_out)
+static int serve_changed(struct mk_store *st, region_id, struct mk_str request, struct mk_str *)
 {
-	(void)from, (void)reply_out;
 	return apply_all(st, request);
 }
 
 /* The reply has the last id of the page, or 0 if it is empty; the id up to which no entry can appear any
  * more; and the changes. */
-static int serve_log(struct mk_store *st, region_id from, struct mk_str request, struct mk_str *reply_out)
+static int serve_log(struct mk_store *st, region_id, struct mk_str request, struct mk_str *reply_out)
 {
 	struct reader in = reader_of(request);
 	const struct mk_value scope = mk_textz("*"), after = mk_int((int64_t)get_u64(&in));
@@ -248,7 +247,6 @@ static int serve_log(struct mk_store *st, region_id from, struct mk_str request,
 	struct mk_rows rows;
 	int r = 0;
 
-	(void)from;
 	if (in.is_bad)
 		return -MK_EINVAL;
 	if (mk_query(st, &domain_log_table, &scope, &range, &rows) != MK_STORE_OK)
@@ -360,17 +358,15 @@ static int note(struct mk_store *st, const struct mk_domain_info *v, uint32_t n,
 	return r;
 }
 
-static int on_changed(struct mk_inst *i, struct mk_store *st, const struct mk_domain_info *v, uint32_t n)
+static int on_changed(struct mk_inst *, struct mk_store *st, const struct mk_domain_info *v, uint32_t n)
 {
-	(void)i;
 	return region_self() != REGION_NONE ? note(st, v, n, false) : 0;
 }
 
-static void pull_all(struct mk_inst *i, struct mk_store *st)
+static void pull_all(struct mk_inst *, struct mk_store *st)
 {
 	struct mk_domain_info *all;
 
-	(void)i;
 	if (region_self() == REGION_NONE)
 		return;
 	if (!has_adopted) {

@@ -40,12 +40,11 @@ void queue_backlog(region_id to, struct queue_backlog *out)
 
 /* ---- at the queue ------------------------------------------------------------------------------ */
 
-static void on_flush(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void on_flush(struct mk_inst *, const struct mk_cluster_msg *m, struct mk_entity *e,
 	struct mk_cluster_question *q)
 {
 	struct peer *p = peer_of(e, m->about);
 
-	(void)i;
 	if (q != NULL && p != NULL)
 		outbound_flush(p, q);
 	else if (q != NULL)
@@ -70,12 +69,11 @@ struct node_flush {
 	_Atomic int err;
 };
 
-static void worker_flushed(struct mk_inst *i, const struct mk_cluster_reply *replies, size_t n, void *data)
+static void worker_flushed(struct mk_inst *, const struct mk_cluster_reply *replies, size_t n, void *data)
 {
 	struct node_flush *f = data;
 	int err = first_error(replies, n);
 
-	(void)i;
 	if (err < 0)
 		atomic_store(&f->err, err);
 	if (atomic_fetch_sub(&f->left, 1) != 1)
@@ -92,7 +90,7 @@ static void flush_worker(struct mk_inst *i, void *data)
 	mk_cluster_ask(i, &m, f->limit_ms, worker_flushed, f);
 }
 
-static void on_flush_node(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void on_flush_node(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
 	struct reader r = reader_of(m->bytes);
@@ -101,7 +99,6 @@ static void on_flush_node(struct mk_inst *i, const struct mk_cluster_msg *m, str
 	unsigned n = atomic_load(&workers);
 	struct node_flush *f;
 
-	(void)e;
 	if (q == NULL)
 		return;
 	if (r.is_bad || to == REGION_NONE || to > REGION_MAX || n == 0) {
@@ -121,11 +118,10 @@ struct waiter { region_id to; int64_t limit_ms; int err; bool is_over; };
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static pthread_cond_t ended = PTHREAD_COND_INITIALIZER;
 
-static void all_flushed(struct mk_inst *i, const struct mk_cluster_reply *replies, size_t n, void *data)
+static void all_flushed(struct mk_inst *, const struct mk_cluster_reply *replies, size_t n, void *data)
 {
 	struct waiter *w = data;
 
-	(void)i;
 	pthread_mutex_lock(&lock);
 	w->err = first_error(replies, n);
 	w->is_over = true;
@@ -135,12 +131,11 @@ static void all_flushed(struct mk_inst *i, const struct mk_cluster_reply *replie
 
 static void dropped(void *data) { all_flushed(NULL, NULL, 0, data); }
 
-static void flush_all(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *bare, void *data)
+static void flush_all(struct mk_inst *i, struct mk_entity *, const struct mk_jid *, void *data)
 {
 	const struct waiter *w = data;
 	struct mk_buf bytes = { 0 };
 
-	(void)e, (void)bare;
 	put_u8(&bytes, w->to);
 	put_u32(&bytes, w->limit_ms < INT32_MAX ? (uint32_t)w->limit_ms : INT32_MAX);
 	mk_cluster_ask(i, &(struct mk_cluster_msg){ .size = sizeof(struct mk_cluster_msg), .version = 1,

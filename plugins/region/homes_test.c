@@ -13,21 +13,19 @@
 
 static uint64_t spread(uint64_t k) { return mk_hash_bytes(&k, sizeof k); }
 
-static int clear(void **state)
+static int clear(void **)
 {
-	(void)state;
 	homes_clear();
 	return 0;
 }
 
 /* All in one table, and with few first slots, so that removals meet long runs that wrap around. */
-static void test_it_agrees_with_an_array(void **state)
+static void test_it_agrees_with_an_array(void **)
 {
 	enum { NAMES = 300 };
 	region_id expected[NAMES] = { 0 };
 	uint64_t fingerprint[NAMES], random = 1;
 
-	(void)state;
 	for (uint64_t k = 0; k < NAMES; k++)
 		fingerprint[k] = (k % 7 * 0x2aaaaaaaU) << 32 | k << 10;
 	for (int step = 0; step < 5000; step++) {
@@ -41,12 +39,11 @@ static void test_it_agrees_with_an_array(void **state)
 	}
 }
 
-static void test_an_account_takes_at_most_17_bytes(void **state)
+static void test_an_account_takes_at_most_17_bytes(void **)
 {
 	enum { ACCOUNTS = 300000 };
 	uint64_t accounts, bytes;
 
-	(void)state;
 	for (uint64_t k = 0; k < ACCOUNTS; k++)
 		homes_set_account(spread(k), (region_id)(1 + k % REGION_MAX));
 	for (uint64_t k = 0; k < ACCOUNTS; k++)
@@ -64,11 +61,10 @@ static void count_host(void *n, const char *host, region_id r)
 	++*(int *)n;
 }
 
-static void test_hosts_are_placed_and_taken_back(void **state)
+static void test_hosts_are_placed_and_taken_back(void **)
 {
 	int n = 0;
 
-	(void)state;
 	assert_int_equal(homes_host(MK_STR("a.test")), REGION_NONE);
 	homes_set_host(MK_STR("a.test"), 2);
 	homes_set_host(MK_STR("b.test"), 2);

@@ -86,11 +86,10 @@ static void end_routed(struct peer *p, struct mk_list *frames, int err)
 
 static void acknowledge(struct peer *p);
 
-static void is_synced(struct mk_inst *i, bool is_kept, void *data)
+static void is_synced(struct mk_inst *, bool is_kept, void *data)
 {
 	struct peer *p = data;
 
-	(void)i;
 	if (!peer_unref(p))
 		return;
 	end_routed(p, &p->in->syncing, is_kept ? 0 : -MK_ECLOSED);
@@ -237,11 +236,10 @@ static void route_admitted(struct peer *p)
 	}
 }
 
-static void is_replicated(struct mk_inst *i, void *data)
+static void is_replicated(struct mk_inst *, void *data)
 {
 	struct peer *p = data;
 
-	(void)i;
 	if (!peer_unref(p))
 		return;
 	p->in->is_replicating = false;
@@ -306,23 +304,21 @@ static bool needs_catch_up(const struct inbound *in, const struct frame *f)
 	return false;
 }
 
-static void catch_up_work(struct mk_inst *i, struct mk_store *st, void *data)
+static void catch_up_work(struct mk_inst *, struct mk_store *st, void *data)
 {
 	struct catch_up *c = data;
 
-	(void)i;
 	c->err = directory_catch_up(st, c->serial);
 	if (c->err < 0)
 		c->err = directory_pull(st, c->from);
 }
 
 /* After a failure the stanzas go by the old directory, and their hops are bounded. */
-static void catch_up_done(struct mk_inst *i, void *data)
+static void catch_up_done(struct mk_inst *, void *data)
 {
 	struct catch_up *c = data;
 	struct peer *p = c->peer;
 
-	(void)i;
 	if (peer_unref(p)) {
 		p->in->is_catching_up = false;
 		if (c->err < 0)
@@ -417,7 +413,7 @@ static void measure_clock(struct inbound *in, const struct batch_head *head, boo
 		in->clock_offset_ms = offset_ms;
 }
 
-static void on_arrived(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void on_arrived(struct mk_inst *, const struct mk_cluster_msg *m, struct mk_entity *e,
 	struct mk_cluster_question *q)
 {
 	struct peer *p = peer_of(e, m->about);
@@ -429,7 +425,6 @@ static void on_arrived(struct mk_inst *i, const struct mk_cluster_msg *m, struct
 	struct frame *f;
 	uint32_t count = 0;
 
-	(void)i;
 	if (q == NULL)
 		return;
 	while (entry_get(&r, &entry))

@@ -201,9 +201,8 @@ static bool is_arriving(const struct move *m)
 }
 
 /* An earlier copy, or a restored backup, may have left rows. */
-static int clear(struct mk_store *st, struct move *m, struct reader *in, struct mk_str *why_out)
+static int clear(struct mk_store *st, struct move *m, struct reader *, struct mk_str *)
 {
-	(void)in, (void)why_out;
 	return is_arriving(m) ? mk_move_erase(st, m->user) : -MK_ENOENT;
 }
 
@@ -229,9 +228,8 @@ static int get_ready(struct mk_store *st, struct move *m, struct reader *in, str
 	return r < 0 ? r : move_advance(st, m, MOVE_COPIED);
 }
 
-static int end_as_told(struct mk_store *st, struct move *m, struct reader *in, struct mk_str *why_out)
+static int end_as_told(struct mk_store *st, struct move *m, struct reader *in, struct mk_str *)
 {
-	(void)why_out;
 	if (m->stage == MOVE_OVER)
 		return 0;
 	m->serial = (int64_t)get_u64(in);
@@ -260,13 +258,12 @@ static int serve_end(struct mk_store *st, region_id from, struct mk_str request,
 
 /* 0: the move is under way here, and has reached the stage that the request names. -MK_ENOENT: it has not, or
  * is over; the reply then has this region's serial. */
-static int serve_stage(struct mk_store *st, region_id from, struct mk_str request, struct mk_str *reply_out)
+static int serve_stage(struct mk_store *st, region_id, struct mk_str request, struct mk_str *reply_out)
 {
 	struct reader in = reader_of(request);
 	struct move m;
 	int r = read_by_id(st, (int64_t)get_u64(&in), &m);
 
-	(void)from;
 	if (r == 0 && (m.stage == MOVE_OVER || m.stage < get_u64(&in)))
 		r = directory_catch_up(st, m.serial) < 0 ? -MK_EAGAIN : -MK_ENOENT;
 	mk_jid_unref(&m.user);
@@ -274,9 +271,8 @@ static int serve_stage(struct mk_store *st, region_id from, struct mk_str reques
 	return r;
 }
 
-static int serve_serial(struct mk_store *st, region_id from, struct mk_str request, struct mk_str *reply_out)
+static int serve_serial(struct mk_store *st, region_id, struct mk_str, struct mk_str *reply_out)
 {
-	(void)from, (void)request;
 	return directory_read(st) < 0 ? -MK_EAGAIN : put_serial(st, reply_out);
 }
 
@@ -495,14 +491,13 @@ static bool is_allowed(struct attempt *a, struct reader *in)
 }
 
 /* The reply has the numbers of rows and bytes, or after a failure its reason. */
-static int serve_move(struct mk_store *st, region_id from, struct mk_str request, struct mk_str *reply_out)
+static int serve_move(struct mk_store *st, region_id, struct mk_str request, struct mk_str *reply_out)
 {
 	struct reader in = reader_of(request);
 	struct attempt a = { .st = st, .move = { .from = region_self(), .to = get_u8(&in) } };
 	struct mk_buf w = { 0 };
 	int r = -MK_EINVAL;
 
-	(void)from;
 	if (mk_jid_parse(get_text(&in, ADDRESS_MAX), &a.move.user) == 0 && mk_jid_is_bare(a.move.user) &&
 	    a.move.to <= REGION_MAX && is_other_member(a.move.to))
 		r = is_allowed(&a, &in) ? attempt(&a) : -MK_EPERM;
@@ -521,13 +516,12 @@ static int serve_move(struct mk_store *st, region_id from, struct mk_str request
 
 /* ---- after a fault --------------------------------------------------------------------- */
 
-static void resume(struct mk_inst *i, struct mk_store *st)
+static void resume(struct mk_inst *, struct mk_store *st)
 {
 	const region_id self = region_self();
 	struct mk_jid *held;
 	struct move m;
 
-	(void)i;
 	if (self == REGION_NONE)
 		return;
 	held = mk_move_held();
@@ -566,7 +560,7 @@ int move_erase_stale(struct mk_store *st, const struct mk_jid *user)
 
 /* ---- the command ----------------------------------------------------------------------- */
 
-static int run_move(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+static int run_move(struct mk_inst *, struct mk_cmd *c, struct mk_store *st)
 {
 	const struct mk_jid *user = mk_cmd_arg_jid(c, "account");
 	region_id to = region_by_name(mk_strz(mk_cmd_arg(c, "region"))), from = directory_home(user);
@@ -575,7 +569,6 @@ static int run_move(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	struct reader in;
 	int r = 0;
 
-	(void)i;
 	if (mk_region_address_of(user) != MK_REGION_ACCOUNT || !mk_jid_is_bare(user))
 		return mk_cmd_fail(c, -MK_EJID, "%s is no account of this server", mk_jid_full(user));
 	if (to == REGION_NONE)

@@ -181,30 +181,27 @@ static int take_step(struct mk_store *st, struct mk_str message)
 
 struct question { struct mk_cluster_question *q; int result; size_t n; char bytes[]; };
 
-static void question_job(struct mk_inst *i, struct mk_store *st, void *question)
+static void question_job(struct mk_inst *, struct mk_store *st, void *question)
 {
 	struct question *x = question;
 
-	(void)i;
 	x->result = take_step(st, (struct mk_str){ x->bytes, x->n });
 }
 
-static void question_done(struct mk_inst *i, void *question)
+static void question_done(struct mk_inst *, void *question)
 {
 	struct question *x = question;
 
-	(void)i;
 	mk_cluster_answer(&x->q, x->result, MK_STR_NONE);
 	mk_free(x);
 }
 
 /* The asking job takes the step on its own node itself. */
-static void on_message(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void on_message(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
 	struct question *x;
 
-	(void)e;
 	if (q == NULL)
 		return;
 	if (m->node == MK_CLUSTER_HERE || m->bytes.n == 0) {
@@ -217,9 +214,8 @@ static void on_message(struct mk_inst *i, const struct mk_cluster_msg *m, struct
 	mk_job(i, question_job, question_done, x);
 }
 
-static bool note_node(void *has_others, int node)
+static bool note_node(void *has_others, int)
 {
-	(void)node;
 	*(bool *)has_others = true;
 	return false;
 }
@@ -240,19 +236,17 @@ static void end_asking(struct asking *a, int result)
 	pthread_mutex_unlock(&a->lock);
 }
 
-static void on_replies(struct mk_inst *i, const struct mk_cluster_reply *replies, size_t n, void *asking)
+static void on_replies(struct mk_inst *, const struct mk_cluster_reply *replies, size_t n, void *asking)
 {
 	bool have_all = replies != NULL;
 
-	(void)i;
 	for (size_t k = 0; have_all && k < n; k++)
 		have_all = replies[k].err == 0;
 	end_asking(asking, have_all ? 0 : -MK_EAGAIN);
 }
 
-static void ask_on_worker(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *bare, void *asking)
+static void ask_on_worker(struct mk_inst *i, struct mk_entity *, const struct mk_jid *, void *asking)
 {
-	(void)e, (void)bare;
 	mk_cluster_ask(i, &((struct asking *)asking)->message, NODES_MS, on_replies, asking);
 }
 
@@ -292,12 +286,11 @@ int move_on_nodes(struct mk_store *st, enum node_step step, const struct mk_jid 
 	return r;
 }
 
-static int hold_at_start(struct mk_inst *i, struct mk_store *st, void *data)
+static int hold_at_start(struct mk_inst *, struct mk_store *st, void *)
 {
 	struct move m;
 	int r = move_read(st, &m);
 
-	(void)i, (void)data;
 	if (r == 0 && holds(&m))
 		mk_move_hold(m.user);
 	mk_jid_unref(&m.user);

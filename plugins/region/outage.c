@@ -73,14 +73,13 @@ void outage_reconcile(region_id r)
 		.bytes = { (const char *)&r, sizeof r } });
 }
 
-static void on_reconcile(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void on_reconcile(struct mk_inst *, const struct mk_cluster_msg *m, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
 	struct reader bytes = reader_of(m->bytes);
 	region_id r = get_u8(&bytes);
 	int64_t now_ms = mk_wall_ms();
 
-	(void)i, (void)e;
 	if (r != REGION_NONE && r <= REGION_MAX) {
 		/* outage_tick may not have noticed yet. */
 		if (region_is_reachable(r))

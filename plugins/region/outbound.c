@@ -86,11 +86,10 @@ void outbound_pump(struct peer *p)
 	publish_stats(p);
 }
 
-static void pump_now(struct mk_inst *i, void *data)
+static void pump_now(struct mk_inst *, void *data)
 {
 	struct peer *p = data;
 
-	(void)i;
 	if (!peer_unref(p))
 		return;
 	p->out->is_pump_due = false;
@@ -182,11 +181,10 @@ static void disconnected(struct peer *p)
 	give_up(p, false);
 }
 
-static void on_closed(struct conn *c, const char *why)
+static void on_closed(struct conn *c, const char *)
 {
 	struct peer *p = conn_data(c);
 
-	(void)why;
 	disconnected(p);
 	peer_wake(p);
 }

@@ -117,20 +117,18 @@ struct listing {
 	struct spool_row rows[LIST_ROWS];
 };
 
-static void list_work(struct mk_inst *i, struct mk_store *st, void *data)
+static void list_work(struct mk_inst *, struct mk_store *st, void *data)
 {
 	struct listing *l = data;
 
-	(void)i;
 	l->n = spool_list(st, l->to, l->after, l->rows, LIST_ROWS);
 }
 
-static void list_done(struct mk_inst *i, void *data)
+static void list_done(struct mk_inst *, void *data)
 {
 	struct listing *l = data;
 	struct peer *p = l->peer;
 
-	(void)i;
 	if (peer_unref(p)) {
 		for (int k = 0; k < l->n; k++) {
 			mk_uid_seen(l->rows[k].key.id);
@@ -155,11 +153,10 @@ static void list_more(struct peer *p)
 
 /* ---- writing, reading and deleting ---------------------------------------------------------------- */
 
-static void work(struct mk_inst *i, struct mk_store *st, void *data)
+static void work(struct mk_inst *, struct mk_store *st, void *data)
 {
 	struct job *j = data;
 
-	(void)i;
 	j->is_deleted = spool_delete(st, j->to, j->deletes, j->deletes_n);
 	j->is_written = spool_write(st, j->to, j->rows, j->writes_n);
 	/* Rows that were sent and stay in the table must not outnumber the receiver's receipts. */
@@ -182,13 +179,12 @@ static bool take_back(struct chunk *c)
 	return false;
 }
 
-static void done(struct mk_inst *i, void *data)
+static void done(struct mk_inst *, void *data)
 {
 	struct job *j = data;
 	struct peer *p = j->peer;
 	struct outbound *o = peer_unref(p) ? p->out : NULL;
 
-	(void)i;
 	for (uint32_t k = 0; k < j->writes_n; k++)
 		if (take_back(j->writes[k]) && o != NULL && j->is_written)
 			chunk_is_stored(o, j->writes[k]);

@@ -37,12 +37,11 @@ struct pace {
 	struct { uint64_t hash; mk_usec until; } left_out[LEFT_OUT];
 };
 
-static void on_question(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void on_question(struct mk_inst *, const struct mk_cluster_msg *, struct mk_entity *e,
 	struct mk_cluster_question *q)
 {
 	bool has_room = true;
 
-	(void)i, (void)m;
 	for (struct mk_session *s = e != NULL ? mk_entity_sessions(e) : NULL; s != NULL;
 	     s = mk_session_next(s)) {
 		uint32_t unsent = mk_session_unsent(s);
@@ -128,12 +127,11 @@ static void ask(struct recipient *r)
 		answered, r);
 }
 
-static void ask_again(struct mk_inst *i, void *data)
+static void ask_again(struct mk_inst *, void *data)
 {
 	struct pace *x = data;
 	struct mk_list *n;
 
-	(void)i;
 	x->timer = NULL;
 	while ((n = mk_list_pop(&x->congested)) != NULL)
 		ask(MK_CONTAINER(n, struct recipient, node));

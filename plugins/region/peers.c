@@ -77,11 +77,10 @@ void peers_state(region_id r, struct peer_state *out)
 
 struct change { region_id region; bool is_reachable; };
 
-static void tell_watchers(struct mk_inst *i, void *data)
+static void tell_watchers(struct mk_inst *, void *data)
 {
 	struct change *c = data;
 
-	(void)i;
 	for (unsigned k = 0; is_running && k < watcher_count; k++)
 		watchers[k](c->region, c->is_reachable);
 	mk_free(c);
@@ -138,17 +137,15 @@ static void send_members(struct conn *c)
 	mk_buf_free(&w);
 }
 
-static void store_members(struct mk_inst *i, struct mk_store *st, void *heard)
+static void store_members(struct mk_inst *, struct mk_store *st, void *heard)
 {
-	(void)i;
 	registry_merge(st, heard);
 }
 
-static void stored_members(struct mk_inst *i, void *data)
+static void stored_members(struct mk_inst *, void *data)
 {
 	struct membership *heard = data;
 
-	(void)i;
 	membership_free(&heard);
 	atomic_store(&is_merging, false);
 }
@@ -275,21 +272,19 @@ static void on_closed(struct conn *c, const char *why)
 	set_state(number_of(p), why);
 }
 
-static void look_up(struct mk_inst *i, struct mk_store *st, void *data)
+static void look_up(struct mk_inst *, struct mk_store *, void *data)
 {
 	struct member m;
 
-	(void)i, (void)st;
 	registry_member(number_of(data), &m);
 	places_look_up(number_of(data), m.addresses);
 }
 
-static void looked_up(struct mk_inst *i, void *data)
+static void looked_up(struct mk_inst *, void *data)
 {
 	struct peer *p = data;
 	bool is_new = !p->has_places;
 
-	(void)i;
 	p->is_looking_up = false;
 	p->has_places = true;
 	if (is_new && is_running && p->conn == NULL)
@@ -347,11 +342,10 @@ static void tick(struct mk_inst *i, void *data)
 }
 
 /* A region that connects can probably be reached, too. */
-static void connect_back(struct mk_inst *i, void *data)
+static void connect_back(struct mk_inst *, void *data)
 {
 	struct peer *p = data;
 
-	(void)i;
 	if (is_running && p->conn == NULL && p->has_places)
 		attempt(p);
 }
@@ -361,7 +355,7 @@ static void on_accepted(struct conn *c)
 	mk_worker_ask(region_inst, 0, connect_back, &peers[conn_peer(c)]);
 }
 
-static void on_left(struct conn *c, const char *why) { (void)c, (void)why; }
+static void on_left(struct conn *, const char *) { }
 
 static const struct conn_ops incoming = { .opened = on_accepted, .frame = on_request, .closed = on_left };
 

@@ -34,14 +34,13 @@ static const char *by_domain(struct mk_str domain)
 	return directory_placed(domain) != REGION_NONE ? "its domain is placed" : "default";
 }
 
-static int run_where(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+static int run_where(struct mk_inst *, struct mk_cmd *c, struct mk_store *st)
 {
 	const struct mk_jid *j = mk_cmd_arg_jid(c, "address");
 	enum mk_region_address kind;
 	struct mk_str host;
 	const char *bare;
 
-	(void)i;
 	if (region_self() == REGION_NONE)
 		return mk_cmd_fail(c, -MK_ENOENT, NO_REGIONS);
 	if (j == NULL) {
@@ -82,13 +81,12 @@ const struct mk_command where_command = { .size = sizeof where_command, .name = 
 /* ---- place ----------------------------------------------------------------------------- */
 
 /* 0: this region has no account at the domain; -MK_EEXIST: it has. */
-static int serve_unused(struct mk_store *st, region_id from, struct mk_str request, struct mk_str *reply_out)
+static int serve_unused(struct mk_store *st, region_id, struct mk_str request, struct mk_str *)
 {
 	struct mk_str *users;
 	int n = mk_utf8_valid(request.p, request.n) ? mk_account_list(st, request, MK_STR_NONE, 1, &users)
 		: -MK_EINVAL;
 
-	(void)from, (void)reply_out;
 	return n == 0 || n == -MK_ENOENT ? 0 : n > 0 || n == -MK_EPERM ? -MK_EEXIST : n;
 }
 
@@ -110,7 +108,7 @@ static int check_unused(struct mk_cmd *c, struct mk_store *st, const struct mk_j
 		mk_jid_full(host)) : 0;
 }
 
-static int run_place(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+static int run_place(struct mk_inst *, struct mk_cmd *c, struct mk_store *st)
 {
 	const struct mk_jid *host = mk_cmd_arg_jid(c, "host");
 	const char *name = mk_cmd_arg(c, "region");
@@ -119,7 +117,6 @@ static int run_place(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	bool has_data = is_domain || mk_region_address_of(host) == MK_REGION_STATEFUL;
 	int r;
 
-	(void)i;
 	if (region_self() == REGION_NONE)
 		return mk_cmd_fail(c, -MK_ENOENT, NO_REGIONS);
 	if (mk_jid_local(host).n != 0 || !mk_jid_is_bare(host))

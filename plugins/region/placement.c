@@ -49,12 +49,11 @@ static unsigned of_domain(struct mk_str domain)
 
 /* ---- rooms ----------------------------------------------------------------------------- */
 
-static int serve_check(struct mk_store *st, region_id from, struct mk_str request, struct mk_str *reply_out)
+static int serve_check(struct mk_store *st, region_id, struct mk_str request, struct mk_str *)
 {
 	struct reader in = reader_of(request);
 	int64_t serial = (int64_t)get_u64(&in);
 
-	(void)from, (void)reply_out;
 	return in.is_bad ? -MK_EINVAL
 		: move_on_nodes(st, NODE_CATCH_UP, locate_entity(region_self()), serial);
 }
@@ -68,7 +67,7 @@ int placement_check_region(struct mk_store *st, region_id r)
 	return rpc_call(st, r, "placement-check", writer_finish(&w, mk_store_arena(st)), &reply, ASK_MS);
 }
 
-static int serve_step(struct mk_store *st, region_id from, struct mk_str request, struct mk_str *reply_out)
+static int serve_step(struct mk_store *st, region_id from, struct mk_str request, struct mk_str *)
 {
 	struct reader in = reader_of(request);
 	uint8_t step = get_u8(&in);
@@ -76,7 +75,6 @@ static int serve_step(struct mk_store *st, region_id from, struct mk_str request
 	struct mk_jid *room = NULL;
 	int r;
 
-	(void)reply_out;
 	if (in.is_bad || from != REGION_PRIMARY || (step != NODE_HOLD_ROOM && step != NODE_RELEASE_ROOM) ||
 	    mk_jid_parse(get_bytes(&in, in.n), &room) < 0)
 		return -MK_EINVAL;
@@ -113,11 +111,10 @@ static bool hold_everywhere(struct mk_store *st, const struct mk_jid *room, regi
 	return true;
 }
 
-static void release_everywhere(struct mk_inst *i, struct mk_store *st, void *room)
+static void release_everywhere(struct mk_inst *, struct mk_store *st, void *room)
 {
 	const region_id home = directory_locate(room, MK_REGION_STATEFUL);
 
-	(void)i;
 	if (home != REGION_PRIMARY)
 		queue_flush(home, ASK_MS);
 	step_in_region(st, home, NODE_RELEASE_ROOM, room);
@@ -126,22 +123,19 @@ static void release_everywhere(struct mk_inst *i, struct mk_store *st, void *roo
 			step_in_region(st, k, NODE_RELEASE_ROOM, room);
 }
 
-static void release_done(struct mk_inst *i, void *room)
+static void release_done(struct mk_inst *, void *room)
 {
-	(void)i;
 	mk_jid_unref(&(struct mk_jid *){ room });
 }
 
 /* Runs behind the stanzas that have waited for the room's entity. */
-static void start_release(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *room, void *data)
+static void start_release(struct mk_inst *i, struct mk_entity *, const struct mk_jid *room, void *)
 {
-	(void)e, (void)data;
 	mk_job(i, release_everywhere, release_done, mk_jid_ref(room));
 }
 
-static void expire_holds(struct mk_inst *i, struct mk_store *st)
+static void expire_holds(struct mk_inst *, struct mk_store *)
 {
-	(void)i, (void)st;
 	mk_placement_expire(HOLD_MS);
 }
 
@@ -257,13 +251,12 @@ static bool has_lost(struct mk_store *st, const struct mk_jid *user)
 	       removal_is_pending(st, user) == 0;
 }
 
-static int serve_removed(struct mk_store *st, region_id from, struct mk_str request, struct mk_str *reply_out)
+static int serve_removed(struct mk_store *st, region_id, struct mk_str request, struct mk_str *reply_out)
 {
 	struct reader in = reader_of(request);
 	const int64_t since_ms = (int64_t)get_u64(&in);
 	struct mk_jid *user = NULL;
 
-	(void)from;
 	if (in.is_bad || region_self() != REGION_PRIMARY || mk_jid_parse(get_bytes(&in, in.n), &user) < 0)
 		return -MK_EINVAL;
 	const int r = mk_address_was_removed(st, user, since_ms);

@@ -84,12 +84,11 @@ static bool has_settled(const struct peer *p)
 	return lost == 0 || now > lost + FAILOVER_MS * INT64_C(1000);
 }
 
-static void tick(struct mk_inst *i, void *data)
+static void tick(struct mk_inst *, void *data)
 {
 	struct peer *p = data;
 	bool is_busy;
 
-	(void)i;
 	p->timer = NULL;
 	p->is_settled = p->is_settled || has_settled(p);
 	is_busy = outbound_tick(p);
@@ -178,11 +177,10 @@ static void handle_own(struct mk_ev_stanza *ev, region_id id)
 	}
 }
 
-static enum mk_verdict on_stanza(struct mk_inst *i, struct mk_ev_stanza *ev)
+static enum mk_verdict on_stanza(struct mk_inst *, struct mk_ev_stanza *ev)
 {
 	region_id id = ev->entity != NULL ? id_of(mk_entity_jid(ev->entity)) : REGION_NONE;
 
-	(void)i;
 	if (id != REGION_NONE && entry_is_own(ev->from, ev->to)) {
 		handle_own(ev, id);
 		return MK_DONE;
@@ -223,9 +221,8 @@ static void on_reach(region_id r, bool is_reachable)
 		send_own(locate_entity(r), "open");
 }
 
-static void on_node(struct mk_inst *i, enum mk_cluster_event what, int node)
+static void on_node(struct mk_inst *, enum mk_cluster_event what, int)
 {
-	(void)i, (void)node;
 	if (what == MK_CLUSTER_LOST)
 		atomic_store(&node_lost_at, mk_now_usec());
 	if ((what == MK_CLUSTER_LOST || what == MK_CLUSTER_UP) && mk_worker_here() == 0)
@@ -239,12 +236,11 @@ void peer_report_missed(region_id r)
 	mk_cluster_tell(region_inst, &m);
 }
 
-static void on_missed(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void on_missed(struct mk_inst *, const struct mk_cluster_msg *m, struct mk_entity *e,
 	struct mk_cluster_question *q)
 {
 	struct peer *p = peer_of(e, m->about);
 
-	(void)i;
 	if (p != NULL)
 		outbound_presence_missed(p);
 	if (q != NULL)
@@ -273,11 +269,10 @@ static bool drain_peer(struct peer *p, enum mk_drain_stage stage)
 	}
 }
 
-static bool drain(struct mk_inst *i, enum mk_drain_stage stage)
+static bool drain(struct mk_inst *, enum mk_drain_stage stage)
 {
 	bool is_done = true;
 
-	(void)i;
 	if (stage == MK_DRAIN_SAVE)
 		atomic_store(&is_server_stopping, true);
 	for (region_id r = 1; r <= REGION_MAX; r++)

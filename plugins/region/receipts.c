@@ -168,14 +168,13 @@ static void add_full(struct receipts *r, int64_t id, size_t bytes)
 	}
 }
 
-static void read_rows(struct mk_inst *i, struct mk_store *st, void *data)
+static void read_rows(struct mk_inst *, struct mk_store *st, void *data)
 {
 	struct job *j = data;
 	const struct mk_value partition[] = { mk_textz(REGION_HOST), mk_int(j->from) };
 	struct mk_value after = mk_int(0);
 	struct mk_cursor c = { .table = &receipts_table, .partition = partition, .after = &after };
 
-	(void)i;
 	MK_EACH_ROW(row, st, &c) {
 		put_u64(&j->bytes, (uint64_t)row->v[COL_ID].as.i);
 		put_str(&j->bytes, mk_value_str(&row->v[COL_KEYS]));
@@ -197,7 +196,7 @@ static void take_rows(struct receipts *r, const struct job *j)
 	r->row_id = mk_uid();
 }
 
-static void write_row(struct mk_inst *i, struct mk_store *st, void *data)
+static void write_row(struct mk_inst *, struct mk_store *st, void *data)
 {
 	struct job *j = data;
 	const struct mk_value row[] = { mk_textz(REGION_HOST), mk_int(j->from), mk_int(j->id),
@@ -206,7 +205,6 @@ static void write_row(struct mk_inst *i, struct mk_store *st, void *data)
 	const struct mk_range expired = { .size = sizeof expired, .before = &oldest };
 	uint64_t count;
 
-	(void)i;
 	j->is_done = mk_put(st, &receipts_table, row, MK_ANY) == MK_STORE_OK;
 	/* After a failure, the next full row makes up for it. */
 	if (j->is_done && j->bytes.n >= ROW_BYTES && j->oldest_id != 0)
@@ -227,12 +225,11 @@ static void row_is_written(struct receipts *r, const struct job *j)
 	r->row_id = mk_uid();
 }
 
-static void job_done(struct mk_inst *i, void *data)
+static void job_done(struct mk_inst *, void *data)
 {
 	struct job *j = data;
 	struct peer *p = j->peer;
 
-	(void)i;
 	if (peer_unref(p)) {
 		p->receipts->is_busy = false;
 		p->receipts->next_job = mk_now_usec() + WRITE_MS * INT64_C(1000);

@@ -33,9 +33,8 @@
 struct mk_inst *region_inst;
 
 /* Also after a start that failed half way. */
-static void stop(struct mk_inst *i)
+static void stop(struct mk_inst *)
 {
-	(void)i;
 	locate_stop();
 	rpc_stop();
 	placement_stop();
@@ -93,9 +92,8 @@ static int worker_start(struct mk_inst *i)
 	return 0;
 }
 
-static void worker_stop(struct mk_inst *i)
+static void worker_stop(struct mk_inst *)
 {
-	(void)i;
 	queue_worker_stop();
 	peers_worker_stop();
 	status_worker_stop();
@@ -116,9 +114,8 @@ static const struct mk_command *const commands[] = {
 	NULL
 };
 
-static void requirements(struct mk_requirements *r, const void *conf)
+static void requirements(struct mk_requirements *r, const void *)
 {
-	(void)conf;
 	mk_require_listener(r, "region", "no other region can connect");
 }
 

@@ -239,12 +239,11 @@ int registry_merge(struct mk_store *st, struct membership *heard)
 	return registry_change(st, merge, heard);
 }
 
-static int load(struct mk_inst *i, struct mk_store *st, const char *key)
+static int load(struct mk_inst *i, struct mk_store *st, const char *)
 {
 	struct membership *m = membership_new();
 	int r = registry_read(st, m);
 
-	(void)key;
 	if (r == 0 && (r = publish(m)) == 0 && on_change != NULL)
 		mk_cluster_tell(i, &(struct mk_cluster_msg){ .size = sizeof(struct mk_cluster_msg),
 			.name = LOADED, .node = MK_CLUSTER_HERE });
@@ -252,10 +251,9 @@ static int load(struct mk_inst *i, struct mk_store *st, const char *key)
 	return r;
 }
 
-static void on_loaded(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
-	struct mk_cluster_question *q)
+static void on_loaded(struct mk_inst *, const struct mk_cluster_msg *, struct mk_entity *,
+	struct mk_cluster_question *)
 {
-	(void)i, (void)m, (void)e, (void)q;
 	on_change();
 }
 

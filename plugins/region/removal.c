@@ -324,13 +324,12 @@ static void retry(struct mk_inst *i, struct mk_store *st)
 
 /* ---- accounts that were lost with a region or by a restore ----------------------------- */
 
-static int serve_lost(struct mk_store *st, region_id from, struct mk_str address, struct mk_str *reply_out)
+static int serve_lost(struct mk_store *st, region_id, struct mk_str address, struct mk_str *)
 {
 	struct mk_map_item name = { 0 };
 	struct mk_map names = { 0 };
 	int r;
 
-	(void)from, (void)reply_out;
 	if (address.n == 0)
 		return -MK_EINVAL;
 	mk_map_add(&names, &name, address);
@@ -371,17 +370,15 @@ int removal_give_up_lost(struct mk_store *st, const struct mk_jid *user)
 static int64_t id_days_ago(int days) { return mk_uid_at(mk_retention_ms() - days * DAY_MS); }
 
 /* Notes last a day longer than others ask for them, because clocks differ. */
-static int expire_row(void *arg, struct mk_store *st, const struct mk_row *row)
+static int expire_row(void *, struct mk_store *st, const struct mk_row *row)
 {
-	(void)arg;
 	if (row->v[PENDING].as.i != 0 || row->v[ID].as.i >= id_days_ago(REMOVAL_DAYS + 1))
 		return 0;
 	return mk_delete(st, &removal_table, row->v) <= MK_STORE_NOTFOUND ? 0 : -MK_EAGAIN;
 }
 
-static void expire(struct mk_inst *i, struct mk_store *st)
+static void expire(struct mk_inst *, struct mk_store *st)
 {
-	(void)i;
 	mk_removal_each_row(st, &removal_table, expire_row, NULL);
 }
 

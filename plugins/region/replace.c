@@ -43,17 +43,15 @@ static _Atomic uint64_t agreeing, ahead;
 /* The regions whose removed accounts have been suspended. That is done once, so the operator can undo it. */
 static _Atomic uint64_t suspended;
 
-static int stop_at_removal(void *arg, struct mk_store *st, const struct mk_jid *user)
+static int stop_at_removal(void *, struct mk_store *, const struct mk_jid *)
 {
-	(void)arg, (void)st, (void)user;
 	return -MK_EEXIST;
 }
 
-static int suspend_removed(void *arg, struct mk_store *st, const struct mk_jid *user)
+static int suspend_removed(void *, struct mk_store *st, const struct mk_jid *user)
 {
 	int r;
 
-	(void)arg;
 	if (directory_home(user) != region_self() || mk_account_is_suspended(user))
 		return 0;
 	r = mk_account_suspend(st, user, "This account was removed, and a restore has brought it back.");
@@ -104,13 +102,12 @@ static void count(const struct replacing *x, struct tally *t, const struct mk_ji
 			mk_jid_full(user), t->outcome);
 }
 
-static int note_removal(void *replacing, struct mk_store *st, const struct mk_jid *user)
+static int note_removal(void *replacing, struct mk_store *, const struct mk_jid *user)
 {
 	struct replacing *x = replacing;
 	struct mk_str name = mk_jid_bare(user);
 	struct removed *entry;
 
-	(void)st;
 	if (mk_map_get(&x->removed_names, name) == NULL) {
 		entry = mk_arena_alloc(x->arena, sizeof *entry + name.n);
 		memcpy(entry->name, name.p, name.n);
@@ -135,9 +132,8 @@ static int repeat_removal(void *replacing, struct mk_store *st, const struct mk_
 	return r == -MK_ENOENT ? 0 : r;
 }
 
-static int stop_at_row(void *arg, const struct mk_table *t, const struct mk_row *row)
+static int stop_at_row(void *, const struct mk_table *, const struct mk_row *)
 {
-	(void)arg, (void)t, (void)row;
 	return -MK_EEXIST;
 }
 

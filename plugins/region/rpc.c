@@ -86,13 +86,12 @@ static void send_reply(struct conn *c, uint64_t id, int result, struct mk_str by
 	mk_buf_free(&head);
 }
 
-static void serve(struct mk_inst *i, struct mk_store *st, void *data)
+static void serve(struct mk_inst *, struct mk_store *st, void *data)
 {
 	struct request *q = data;
 	struct mk_str reply = MK_STR("");
 	struct mk_buf copy = { 0 };
 
-	(void)i;
 	if (mk_now_usec() > q->until)
 		return;
 	level = q->level + 1;
@@ -106,11 +105,10 @@ static void serve(struct mk_inst *i, struct mk_store *st, void *data)
 	q->fn = NULL;
 }
 
-static void served(struct mk_inst *i, void *data)
+static void served(struct mk_inst *, void *data)
 {
 	struct request *q = data;
 
-	(void)i;
 	if (q->caller->conn != NULL && q->fn == NULL)
 		send_reply(q->caller->conn, q->id, q->result, writer_str(&q->bytes));
 	else if (q->caller->conn != NULL)
@@ -157,11 +155,10 @@ static void on_caller(struct conn *c)
 	conn_set_data(c, caller);
 }
 
-static void on_caller_gone(struct conn *c, const char *why)
+static void on_caller_gone(struct conn *c, const char *)
 {
 	struct caller *caller = conn_data(c);
 
-	(void)why;
 	caller->conn = NULL;
 	caller_unref(caller);
 }
@@ -231,11 +228,10 @@ static void on_reply(struct conn *conn, struct mk_str bytes)
 	pthread_mutex_unlock(&lock);
 }
 
-static void on_opened(struct conn *c) { (void)c; }
+static void on_opened(struct conn *) { }
 
-static void on_closed(struct conn *c, const char *why)
+static void on_closed(struct conn *c, const char *)
 {
-	(void)why;
 	forget_conn(conn_peer(c));
 }
 
@@ -263,7 +259,7 @@ static void on_reachable(region_id r, bool is_reachable)
 	}
 }
 
-static void keep_answer(void *answer) { (void)answer; }
+static void keep_answer(void *) { }
 
 /* answer is NULL if the plugin stops. */
 static void on_bell(struct mk_inst *i, void *answer, void *data)

@@ -18,11 +18,10 @@ static int advance(struct signing *s, enum signing_stage stage)
 	return 1;
 }
 
-static int add_next(struct membership *m, void *arg)
+static int add_next(struct membership *m, void *)
 {
 	struct signing *s = &m->signing;
 
-	(void)arg;
 	if (s->stage != SIGNING_SETTLED)
 		return s->stage == SIGNING_ANNOUNCED ? 0 : -MK_EEXIST;
 	if (s->version == 0)
@@ -31,12 +30,11 @@ static int add_next(struct membership *m, void *arg)
 	return advance(s, SIGNING_ANNOUNCED);
 }
 
-static int use_next(struct membership *m, void *arg)
+static int use_next(struct membership *m, void *)
 {
 	struct signing *s = &m->signing;
 	uint8_t former[MK_SERVER_SECRET];
 
-	(void)arg;
 	if (s->stage != SIGNING_ANNOUNCED)
 		return 0;
 	memcpy(former, s->current, MK_SERVER_SECRET);
@@ -46,11 +44,10 @@ static int use_next(struct membership *m, void *arg)
 	return advance(s, SIGNING_CHANGED);
 }
 
-static int end_former(struct membership *m, void *arg)
+static int end_former(struct membership *m, void *)
 {
 	struct signing *s = &m->signing;
 
-	(void)arg;
 	if (s->stage != SIGNING_CHANGED)
 		return s->stage == SIGNING_SETTLED && s->version != 0 ? 0 : -MK_ENOENT;
 	memset(s->other, 0, MK_SERVER_SECRET);
@@ -71,11 +68,10 @@ static int step(struct mk_cmd *c, struct mk_store *st, int (*fn)(struct membersh
 	return announce_members(c, st, region_members());
 }
 
-static int run_secret(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+static int run_secret(struct mk_inst *, struct mk_cmd *c, struct mk_store *st)
 {
 	int r = announce_check_primary(c);
 
-	(void)i;
 	if (r < 0 || (r = announce_members(c, st, region_members())) < 0)
 		return r;
 	if (mk_cmd_flag(c, "finish")) {

@@ -232,12 +232,11 @@ int setup_issue(struct mk_cmd *c, struct mk_store *st, const char *name, const c
 	return 0;
 }
 
-static int run_ca(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+static int run_ca(struct mk_inst *, struct mk_cmd *c, struct mk_store *st)
 {
 	const char *token = NULL;
 	int r = setup_issue(c, st, mk_cmd_arg(c, "region"), mk_cmd_arg(c, "addresses"), &token);
 
-	(void)i;
 	if (token != NULL)
 		mk_cmd_text(c, "%s\n", token);
 	else if (r == 0 && !mk_cmd_flag(c, "dry-run"))
@@ -319,13 +318,12 @@ static int join(struct membership *m, void *setup)
 	return 1;
 }
 
-static int run_join(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+static int run_join(struct mk_inst *, struct mk_cmd *c, struct mk_store *st)
 {
 	struct setup s = { .cmd = c, .st = st, .token = membership_new(),
 		.is_dry_run = mk_cmd_flag(c, "dry-run") };
 	int r = decode_token(&s, mk_strz(mk_cmd_arg(c, "token")));
 
-	(void)i;
 	if (r == 0 && (r = run(&s, join)) == 0 && !s.is_dry_run)
 		mk_cmd_text(c, "this is region '%s' now; 'meerkatctl region status' shows its links\n",
 			s.token->member[s.token->own.number].name);
@@ -359,12 +357,11 @@ static int readdress(struct membership *m, void *setup)
 	return 1;
 }
 
-static int run_address(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+static int run_address(struct mk_inst *, struct mk_cmd *c, struct mk_store *st)
 {
 	struct setup s = { .cmd = c, .st = st, .name = mk_cmd_arg(c, "region") };
 	int r = parse_addresses(&s, mk_cmd_arg(c, "addresses"), s.addresses);
 
-	(void)i;
 	return r < 0 ? r : run(&s, readdress);
 }
 
@@ -376,17 +373,15 @@ const struct mk_command setup_address = { .size = sizeof(struct mk_command), .na
 	.args = args_address, .run = run_address, .place = MK_CMD_HERE,
 	.rest = "PUT /regions/{region}/addresses", .result = "settings" };
 
-static int leave_alone(struct membership *m, void *setup)
+static int leave_alone(struct membership *, void *)
 {
-	(void)m, (void)setup;
 	return 0;
 }
 
-static int run_listen(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+static int run_listen(struct mk_inst *, struct mk_cmd *c, struct mk_store *st)
 {
 	struct setup s = { .cmd = c, .st = st, .is_dry_run = mk_cmd_flag(c, "dry-run") };
 
-	(void)i;
 	return run(&s, leave_alone);
 }
 

@@ -62,9 +62,8 @@ void status_worker_stop(void)
 		set_gauges();
 }
 
-void status_health(struct mk_inst *i, struct mk_check *c, struct mk_store *st)
+void status_health(struct mk_inst *, struct mk_check *c, struct mk_store *)
 {
-	(void)i, (void)st;
 	if (replace_is_needed())
 		mk_check_report(c, MK_CHECK_ERROR, "region", "accounts",
 			"run 'meerkatctl region replace'; its --dry-run shows which accounts it erases",
@@ -106,9 +105,8 @@ static void add_row(struct mk_cmd *c, region_id r)
 	mk_cmd_str(c, "error", s.error[0] != '\0' ? s.error : NULL);
 }
 
-static int run_status(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+static int run_status(struct mk_inst *, struct mk_cmd *c, struct mk_store *)
 {
-	(void)i, (void)st;
 	if (region_self() == REGION_NONE)
 		return mk_cmd_fail(c, -MK_ENOENT, "this server is no region; see 'region ca'");
 	for (region_id r = 1; r <= REGION_MAX; r++)

@@ -65,11 +65,10 @@ static void show_in_region(const struct showing *s)
 	mk_stream_carry_request(s->stream, s->region, iq);
 }
 
-static void show_done(struct mk_inst *i, void *data)
+static void show_done(struct mk_inst *, void *data)
 {
 	struct showing *s = data;
 
-	(void)i;
 	if (mk_stream_is_open(s->stream) && s->region != 0) {
 		show_in_region(s);
 	} else if (mk_stream_is_open(s->stream)) {

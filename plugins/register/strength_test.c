@@ -8,7 +8,7 @@
 
 #include "strength.h"
 
-static void test_length_and_kinds_count(void **state)
+static void test_length_and_kinds_count(void **)
 {
 	static const struct { const char *password; int64_t bits; } cases[] = {
 		{ "", 0 },
@@ -19,7 +19,6 @@ static void test_length_and_kinds_count(void **state)
 		{ "correct horse battery staple", 164 },
 	};
 
-	(void)state;
 	for (size_t k = 0; k < sizeof cases / sizeof *cases; k++)
 		assert_int_equal(password_bits(mk_strz(cases[k].password)), cases[k].bits);
 }

@@ -55,34 +55,31 @@ static int finish(struct mk_cmd *c, enum mk_store_status s)
 	return s == MK_STORE_OK ? 0 : cmd_no_storage(c);
 }
 
-static int run_show(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+static int run_show(struct mk_inst *, struct mk_cmd *c, struct mk_store *st)
 {
 	const char *text = NULL;
 	int r = finish(c, read_text(st, mk_cmd_arg_jid(c, "domain"), &text));
 
-	(void)i;
 	if (r == 0)
 		mk_cmd_str(c, "text", text);
 	return r;
 }
 
-static int run_set(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+static int run_set(struct mk_inst *, struct mk_cmd *c, struct mk_store *st)
 {
 	const char *text = mk_cmd_arg(c, "text");
 	const struct mk_value row[W_COLUMNS] = { mk_text(mk_jid_domain(mk_cmd_arg_jid(c, "domain"))),
 		mk_textz(text) };
 
-	(void)i;
 	if (strlen(text) > MAX_BYTES)
 		return mk_cmd_fail(c, -MK_ELIMIT, "a welcome message has at most %d bytes", MAX_BYTES);
 	return finish(c, mk_put(st, &table, row, MK_ANY));
 }
 
-static int run_remove(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+static int run_remove(struct mk_inst *, struct mk_cmd *c, struct mk_store *st)
 {
 	const struct mk_value key = mk_text(mk_jid_domain(mk_cmd_arg_jid(c, "domain")));
 
-	(void)i;
 	return finish(c, mk_delete(st, &table, &key));
 }
 

@@ -70,11 +70,10 @@ static int grant(struct mk_roster_item *item, void *arg)
 /* Runs at the home of the presence's owner, after its roster has changed. The bytes name the contact
  * who gains or loses access. */
 static void on_seen(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
-	struct mk_cluster_question *q)
+	struct mk_cluster_question *)
 {
 	struct mk_jid *who = NULL;
 
-	(void)q;
 	if (e == NULL || mk_jid_parse(m->bytes, &who) < 0)
 		return;
 	roster_send_presence(i, e, who, strcmp(m->name, "seen") == 0);
@@ -83,24 +82,22 @@ static void on_seen(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk
 
 /* ---- for `account usage`; table.c enforces the limits ------------------------------------ */
 
-static int count_contacts(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
+static int count_contacts(struct mk_inst *, struct mk_store *st, const struct mk_jid *account,
 	struct mk_quota_amount *out)
 {
 	struct roster_state s = { 0 };
 	int r = roster_state_get(st, account, &s);
 
-	(void)i;
 	out->count = s.items;
 	return r;
 }
 
-static int count_requests(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
+static int count_requests(struct mk_inst *, struct mk_store *st, const struct mk_jid *account,
 	struct mk_quota_amount *out)
 {
 	struct roster_state s = { 0 };
 	int r = roster_state_get(st, account, &s);
 
-	(void)i;
 	out->count = s.requests;
 	return r;
 }
@@ -333,9 +330,8 @@ static int run_subscription(struct mk_inst *i, struct mk_cmd *c, struct mk_store
 	return put(i, c, st, &w);
 }
 
-static int drop(struct mk_roster_item *item, void *arg)
+static int drop(struct mk_roster_item *item, void *)
 {
-	(void)arg;
 	if (item->flags == 0)
 		return -MK_ENOENT;
 	item->flags = 0;

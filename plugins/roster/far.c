@@ -29,7 +29,7 @@ static void tell_home(struct mk_inst *i, const struct mk_roster_change *c)
 
 /* Runs at the home of the roster's owner. */
 static void on_change(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
-	struct mk_cluster_question *q)
+	struct mk_cluster_question *)
 {
 	struct mk_roster_change *c;
 	const struct mk_json *groups;
@@ -37,7 +37,6 @@ static void on_change(struct mk_inst *i, const struct mk_cluster_msg *m, struct 
 	struct mk_jid *contact = NULL;
 	const char **v, *name;
 
-	(void)q;
 	if (mk_json_read(m->bytes, NULL, &o) == 0)
 		mk_jid_parsez(json_text_at(o, "contact"), &contact);
 	if (contact != NULL) {
@@ -62,11 +61,10 @@ static void on_change(struct mk_inst *i, const struct mk_cluster_msg *m, struct 
 	mk_json_free(&o);
 }
 
-static void apply_post(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *bare, void *data)
+static void apply_post(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *, void *data)
 {
 	struct mk_roster_change *c = data;
 
-	(void)bare;
 	roster_apply(i, e, &c);
 }
 

@@ -43,11 +43,10 @@ static void task_run(struct mk_inst *i, struct mk_store *st, void *data)
 			mk_jid_full(t->contact), mk_jid_full(t->user), mk_strerror(-r));
 }
 
-static void task_done(struct mk_inst *i, void *data)
+static void task_done(struct mk_inst *, void *data)
 {
 	struct task *t = data;
 
-	(void)i;
 	if (t->held != NULL)
 		mk_entity_release(t->held);
 	mk_jid_unref(&t->contact);

@@ -40,12 +40,11 @@ static struct provider provider_for(const struct mk_jid *contact, const char *se
 	return p;
 }
 
-static int cancel(struct mk_roster_item *item, void *arg)
+static int cancel(struct mk_roster_item *item, void *)
 {
 	const uint32_t ended = MK_ROSTER_TO | MK_ROSTER_FROM | MK_ROSTER_ASK | MK_ROSTER_PENDING |
 		MK_ROSTER_APPROVED;
 
-	(void)arg;
 	if (!(item->flags & ended))
 		return MK_ROSTER_KEEP;
 	item->flags &= ~ended;

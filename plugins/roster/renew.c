@@ -196,7 +196,7 @@ void roster_renew_from(struct mk_inst *i, struct mk_entity *e, struct mk_roster 
 /* After a failure, a job finds out when the roster can be read again. The account does not wait for it. */
 struct outage { struct mk_jid *user; bool is_over; };
 
-static void ignore(const struct mk_roster_item *item, void *arg) { (void)item, (void)arg; }
+static void ignore(const struct mk_roster_item *, void *) { }
 
 static bool outage_probe(struct mk_inst *i, struct mk_store *st, void *data)
 {
@@ -208,9 +208,8 @@ static bool outage_probe(struct mk_inst *i, struct mk_store *st, void *data)
 	return o->is_over;
 }
 
-static void renew_again(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *user, void *data)
+static void renew_again(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *, void *)
 {
-	(void)user, (void)data;
 	if (e != NULL && (roster_of(e) != NULL || mk_entity_sessions(e) != NULL))
 		roster_renew(i, e);
 }
@@ -323,9 +322,8 @@ static int reconciled(struct mk_inst *i, struct mk_reconcile *r, void *data)
 	return finish(i, r->entity, data);
 }
 
-static int reconcile(struct mk_inst *i, struct mk_reconcile *r)
+static int reconcile(struct mk_inst *, struct mk_reconcile *r)
 {
-	(void)i;
 	if (mk_entity_sessions(r->entity) == NULL)
 		return 0;
 	return mk_reconcile_job(r, work, reconciled, renewal_new(r->entity));

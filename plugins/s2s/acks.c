@@ -174,11 +174,10 @@ uint32_t acks_suspect(struct acks *a)
 	return largest;
 }
 
-static void look(struct mk_inst *i, void *data)
+static void look(struct mk_inst *, void *data)
 {
 	struct acks *a = data;
 
-	(void)i;
 	a->timer = NULL;
 	if (a->resumes)
 		out_break(a->out, "The server does not say whether it resumes the stream.");
@@ -233,12 +232,11 @@ void acks_got(struct acks *a, struct mk_stanza **s)
 
 static void on_request(struct acks *a);
 
-static void is_kept(struct mk_inst *i, bool is_kept, void *data)
+static void is_kept(struct mk_inst *, bool is_kept, void *data)
 {
 	struct answer *w = data;
 	struct acks *a = w->acks;
 
-	(void)i;
 	if (a != NULL)
 		a->answer = NULL;
 	if (a != NULL && is_kept) {
@@ -300,12 +298,11 @@ static void ask_to_resume(struct acks *a)
 }
 
 /* Resumes with the count of durable stanzas, so that the server resends the others. */
-static void are_kept(struct mk_inst *i, bool are_kept, void *data)
+static void are_kept(struct mk_inst *, bool are_kept, void *data)
 {
 	struct answer *w = data;
 	struct acks *a = w->acks;
 
-	(void)i;
 	mk_free(w);
 	if (a == NULL)
 		return;

@@ -39,9 +39,8 @@ int blocked_start(struct mk_inst *i)
 	return mk_table_cache_add(i, &spec, &cache);
 }
 
-static void note_row(void *is_found, const struct mk_value *row)
+static void note_row(void *is_found, const struct mk_value *)
 {
-	(void)row;
 	*(bool *)is_found = true;
 }
 
@@ -77,14 +76,13 @@ struct mk_str blocked_by(struct mk_str domain)
 
 /* ---- commands -------------------------------------------------------------------------------- */
 
-static int run_block(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+static int run_block(struct mk_inst *, struct mk_cmd *c, struct mk_store *st)
 {
 	const struct mk_jid *server = mk_cmd_arg_jid(c, "domain");
 	const char *reason = mk_cmd_arg(c, "reason") != NULL ? mk_cmd_arg(c, "reason") : "";
 	const struct mk_value row[] = { mk_textz(SCOPE), mk_text(mk_jid_domain(server)), mk_int(mk_wall_ms()),
 		mk_textz(reason) };
 
-	(void)i;
 	if (mk_claim_is_here(server))
 		return mk_cmd_fail(c, -MK_EINVAL, "%s is a domain of this server", mk_jid_full(server));
 	if (strchr(mk_jid_full(server), '*') != NULL)
@@ -120,12 +118,11 @@ static void put_text(struct mk_cmd *c, struct mk_store *st, const char *key, con
 	mk_cmd_str(c, key, text.n != 0 ? mk_arena_strndup(mk_store_arena(st), text.p, text.n) : "");
 }
 
-static int run_blocked(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+static int run_blocked(struct mk_inst *, struct mk_cmd *c, struct mk_store *st)
 {
 	const struct mk_value scope = mk_textz(SCOPE);
 	struct mk_cursor all = { .table = &table, .partition = &scope };
 
-	(void)i;
 	MK_EACH_ROW(row, st, &all) {
 		mk_cmd_row(c);
 		put_text(c, st, "domain", &row->v[C_SERVER]);

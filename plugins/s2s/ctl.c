@@ -20,9 +20,8 @@ static void one_row(const struct told *t, void *arg)
 	mk_cmd_int(c, "waiting", t->waits);
 }
 
-static int do_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+static int do_list(struct mk_inst *, struct mk_cmd *c, struct mk_store *)
 {
-	(void)i, (void)st;
 	records_each(NULL, one_row, c);
 	return 0;
 }
@@ -124,11 +123,10 @@ static void tell_policy(struct mk_inst *i, struct mk_cmd *c, struct mk_str domai
 				"host_types).\n", type);
 }
 
-static int do_why(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+static int do_why(struct mk_inst *i, struct mk_cmd *c, struct mk_store *)
 {
 	const struct mk_jid *j = mk_cmd_arg_jid(c, "domain");
 
-	(void)st;
 	if (mk_domain_type(j) != NULL || !mk_claim_is_of(i, j))
 		return mk_cmd_fail(c, -MK_EINVAL, "%s is a domain of this server", mk_jid_full(j));
 	tell_policy(i, c, mk_jid_domain(j));
@@ -138,12 +136,11 @@ static int do_why(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	return 0;
 }
 
-static int do_reset(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+static int do_reset(struct mk_inst *i, struct mk_cmd *c, struct mk_store *)
 {
 	struct mk_inst *names;
 	const struct mk_names_svc *svc = mk_service_get(i, "names", 1, &names);
 
-	(void)st;
 	if (svc != NULL)
 		svc->forget(names);
 	remote_reset(i, mk_cmd_arg_jid(c, "domain"));

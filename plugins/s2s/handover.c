@@ -124,10 +124,9 @@ static void pack_if_handed_over(const void *node, VISIT which, void *p)
 	mk_xmlstream_pack(n->x, n->is_both ? n->from : NULL, p);
 }
 
-int ins_pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_session *s, const void *data,
+int ins_pack(struct mk_inst *, const struct mk_entity *, const struct mk_session *, const void *data,
 	struct mk_pack *p)
 {
-	(void)i, (void)e, (void)s;
 	twalk_r(((const struct ins *)data)->tree, pack_if_handed_over, p);
 	mk_pack_int(p, false);         /* no more follow                        */
 	return 0;
@@ -171,13 +170,12 @@ static void unpack_pairs(struct in *n, struct mk_unpack *u)
 	}
 }
 
-void *in_unpack(struct mk_inst *i, struct mk_xmlstream *x, struct mk_unpack *u, uint32_t version)
+void *in_unpack(struct mk_inst *i, struct mk_xmlstream *x, struct mk_unpack *u, uint32_t)
 {
 	struct in *n = mk_alloc(sizeof *n);
 	struct mk_jid *ours;
 	bool counts;
 
-	(void)version;
 	n->inst = i;
 	n->x = x;
 	n->end = &n->first;
@@ -213,12 +211,11 @@ void in_continued(struct mk_xmlstream *x)
 		out_continue(n->out);
 }
 
-int ins_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *s, void *data,
+int ins_unpack(struct mk_inst *i, struct mk_entity *, struct mk_session *, void *,
 	struct mk_unpack *u, uint32_t version)
 {
 	int r = 0;
 
-	(void)e, (void)s, (void)data;
 	while (mk_unpack_int(u, 0, 1) != 0)
 		if (mk_xmlstream_unpack(i, u, "jabber:server", &in_stream_ops, version) < 0)
 			r = -MK_EINVAL;

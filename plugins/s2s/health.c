@@ -112,12 +112,11 @@ static bool is_from_peer(const struct mk_stanza *answer)
 		mk_elem_child(e, "feature-not-implemented", NS_STANZAS) != NULL;
 }
 
-static void on_pong(struct mk_inst *i, const struct mk_stanza *answer, void *ping)
+static void on_pong(struct mk_inst *, const struct mk_stanza *answer, void *ping)
 {
 	const char *result = FAILED;
 	struct ping *p = ping;
 
-	(void)i;
 	if (answer != NULL && is_from_peer(answer))
 		result = REACHED;
 	else
@@ -129,14 +128,13 @@ static void on_pong(struct mk_inst *i, const struct mk_stanza *answer, void *pin
 }
 
 /* The message is "TIMEOUT_MS FROM". */
-static void on_ping(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void on_ping(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
 	char *rest = mk_arena_strndup(mk_turn_arena(), m->bytes.p, m->bytes.n);
 	int64_t timeout_ms = strtoll(strsep(&rest, " "), NULL, 10);
 	struct mk_jid *from = domain_read(rest);
 
-	(void)e;
 	if (q != NULL && from != NULL && m->about != NULL) {
 		struct mk_stanza *s = mk_stanza_new(MK_IQ, "get", from, m->about);
 		struct ping *p = mk_alloc(sizeof *p);
@@ -178,11 +176,10 @@ static void end_one(struct round *r)
 	mk_arena_free(&a);
 }
 
-static void on_reply(struct mk_inst *i, const struct mk_cluster_reply *reply, size_t n, void *result)
+static void on_reply(struct mk_inst *, const struct mk_cluster_reply *reply, size_t n, void *result)
 {
 	struct result *r = result;
 
-	(void)i;
 	if (reply != NULL && n != 0 && reply->err == 0 && reply->bytes.n != 0)
 		r->text = mk_arena_strndup(r->round->arena, reply->bytes.p, reply->bytes.n);
 	end_one(r->round);
@@ -307,12 +304,11 @@ static void try_peers(struct peers *all)
 			report_failure(all, &all->v[k], reaches_none);
 }
 
-void s2s_health(struct mk_inst *i, struct mk_check *c, struct mk_store *st)
+void s2s_health(struct mk_inst *i, struct mk_check *c, struct mk_store *)
 {
 	struct peers all = { .inst = i, .check = c };
 	const char *named = mk_check_peer(c);
 
-	(void)st;
 	if (!mk_check_may_probe(c))
 		return;
 	mk_domains_each(choose_sender, &all);

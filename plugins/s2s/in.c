@@ -135,11 +135,10 @@ static void refuse(struct in *n, const struct mk_jid *from, const char *conditio
 	close_in(n, condition, text);
 }
 
-static void too_late(struct mk_inst *i, void *data)
+static void too_late(struct mk_inst *, void *data)
 {
 	struct in *n = data;
 
-	(void)i;
 	n->timer = NULL;
 	refuse(n, n->from, "connection-timeout", "it has proved no domain in time");
 }
@@ -289,12 +288,11 @@ static bool ask_web_server(const struct in *n)
 	return true;
 }
 
-static void records_told(struct mk_inst *i, const struct mk_names_answer *a, void *data)
+static void records_told(struct mk_inst *, const struct mk_names_answer *a, void *data)
 {
 	struct in *n = find(data);
 	bool has_records = false;
 
-	(void)i;
 	mk_free(data);
 	if (n == NULL || n->from == NULL)
 		return;
@@ -557,12 +555,11 @@ static void on_key(struct in *n, const struct mk_elem *e, const struct mk_jid *f
 	answer(n, from, to, condition);
 }
 
-void question_answered(struct mk_inst *i, void *data)
+void question_answered(struct mk_inst *, void *data)
 {
 	struct question *q = data;
 	struct in *n = find(q->id);
 
-	(void)i;
 	if (n != NULL) {
 		n->asked_n--;
 		if (strcmp(q->condition, "valid") == 0)
@@ -793,12 +790,11 @@ static void acknowledge(struct in *n)
 
 struct request { char stream[STREAM_ID_SIZE]; uint32_t handled; };
 
-static void is_kept(struct mk_inst *i, bool is_kept, void *data)
+static void is_kept(struct mk_inst *, bool is_kept, void *data)
 {
 	struct request *r = data;
 	struct in *n = find(r->stream);
 
-	(void)i;
 	if (n != NULL && is_kept) {
 		if ((int32_t)(r->handled - n->kept) > 0)
 			n->kept = r->handled;
@@ -828,11 +824,10 @@ static void on_request(struct in *n)
 
 void in_answer_request(struct in *n) { on_request(n); }
 
-static void ended_too_late(struct mk_inst *i, void *data)
+static void ended_too_late(struct mk_inst *, void *data)
 {
 	struct in *n = data;
 
-	(void)i;
 	n->timer = NULL;
 	close_in(n, NULL, NULL);
 }
@@ -940,12 +935,11 @@ struct resumption {
 	bool is_kept;
 };
 
-static void resume(struct mk_inst *i, void *data)
+static void resume(struct mk_inst *, void *data)
 {
 	struct resumption *r = data;
 	struct in *n = find(r->stream);
 
-	(void)i;
 	if (n != NULL && n->tally == NULL) {
 		n->tally = r->is_kept ? tally_resume(r->id, n->id, &n->handled) : NULL;
 		if (n->tally == NULL) {

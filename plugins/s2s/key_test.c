@@ -8,7 +8,7 @@
 #include <cmocka.h>
 #include "s2s.h"
 
-static void test_the_examples(void **state)
+static void test_the_examples(void **)
 {
 	static const struct { const char *secret, *receiving, *sender, *id, *key; } cases[] = {
 		{ "s3cr3tf0rd14lb4ck", "xmpp.example.com", "example.org", "D60000229F",
@@ -20,7 +20,6 @@ static void test_the_examples(void **state)
 	};
 	char secret[KEY_SIZE], key[KEY_SIZE];
 
-	(void)state;
 	for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
 		struct mk_str receiving = mk_strz(cases[i].receiving), sender = mk_strz(cases[i].sender);
 		secret_make(mk_strz(cases[i].secret), secret);

@@ -43,19 +43,17 @@ static void put_in(struct line *l, struct turn *t)
 static void serve(struct mk_inst *i, struct remotes *all, struct line *l);
 
 /* These get no pointer to their line: if the plugin stops, they run when the worker's slot is gone. */
-static void serve_askers(struct mk_inst *i, void *data)
+static void serve_askers(struct mk_inst *i, void *)
 {
 	struct remotes *all = mk_worker_slot(remotes_slot);
 
-	(void)data;
 	serve(i, all, &all->askers);
 }
 
-static void serve_openers(struct mk_inst *i, void *data)
+static void serve_openers(struct mk_inst *i, void *)
 {
 	struct remotes *all = mk_worker_slot(remotes_slot);
 
-	(void)data;
 	serve(i, all, &all->openers);
 }
 

@@ -177,11 +177,10 @@ void out_break(struct out *o, const char *why)
 	out_reconnect(o);
 }
 
-static void ended_too_late(struct mk_inst *i, void *data)
+static void ended_too_late(struct mk_inst *, void *data)
 {
 	struct out *o = data;
 
-	(void)i;
 	o->timer = NULL;
 	out_disconnect(o);
 	out_reconnect(o);

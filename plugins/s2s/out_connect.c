@@ -239,20 +239,18 @@ static bool was_given_up(struct out *o)
 	return true;
 }
 
-static void settings_told(struct mk_inst *i, void *data)
+static void settings_told(struct mk_inst *, void *data)
 {
 	struct out *o = data;
 
-	(void)i;
 	if (!was_given_up(o) && !out_joins(o))
 		line_stand(&o->turn, o, o->remote->all);
 }
 
-static void nobody_told(struct mk_inst *i, void *data)
+static void nobody_told(struct mk_inst *, void *data)
 {
 	struct out *o = data;
 
-	(void)i;
 	if (was_given_up(o))
 		return;
 	SAY(o, "No place is known: the plugin names does not run, and the settings name none (domains, "
@@ -262,12 +260,11 @@ static void nobody_told(struct mk_inst *i, void *data)
 
 /* With zero_handshake and no endpoint, only the other server connects. Queued stanzas then use its
  * stream. */
-static void wait_for_server(struct mk_inst *i, void *data)
+static void wait_for_server(struct mk_inst *, void *data)
 {
 	struct out *o = data;
 	const struct out *other;
 
-	(void)i;
 	if (was_given_up(o))
 		return;
 	for (other = o->remote->outs; other != NULL; other = other->next)
@@ -315,11 +312,10 @@ static void names_told(struct mk_inst *i, const struct mk_names_answer *a, void 
 		line_stand(&o->turn, o, o->remote->all);
 }
 
-static void dns_is_silent(struct mk_inst *i, void *data)
+static void dns_is_silent(struct mk_inst *, void *data)
 {
 	struct out *o = data;
 
-	(void)i;
 	o->timer = NULL;
 	line_leave(&o->turn, o->remote->all);
 }

@@ -53,11 +53,10 @@ void login_send_header(struct out *o)
 	mk_xmlstream_open(o->x, &h);
 }
 
-static void own_dns_told(struct mk_inst *i, const struct mk_names_answer *a, void *data)
+static void own_dns_told(struct mk_inst *, const struct mk_names_answer *a, void *data)
 {
 	struct out *o = ((struct lookup *)data)->out;
 
-	(void)i;
 	mk_free(data);
 	if (o == NULL)
 		return;

@@ -119,7 +119,7 @@ void out_pack_flight(struct out *o, struct mk_pack *p)
 	}
 }
 
-int remote_pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_session *s,
+int remote_pack(struct mk_inst *, const struct mk_entity *, const struct mk_session *,
 	const void *data, struct mk_pack *p)
 {
 	static const struct remote nothing;
@@ -127,7 +127,6 @@ int remote_pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_se
 	int64_t streams = 0, lists = 0;
 	uint32_t handled;
 
-	(void)i, (void)e, (void)s;
 	if (r == NULL)
 		r = &nothing;
 	for (struct out *o = r->outs; o != NULL; o = out_next(o))
@@ -248,13 +247,12 @@ static void unpack_guest(const struct remote *r, struct mk_unpack *u)
 	mk_jid_unref(&from);
 }
 
-int remote_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *s, void *data,
+int remote_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *, void *,
 	struct mk_unpack *u, uint32_t)
 {
 	struct remote *r = remote_get(i, mk_entity_jid(e));
 	struct waiting *w;
 
-	(void)s, (void)data;
 	remote_attach(r, e);
 	for (uint32_t n = mk_unpack_count(u); n > 0 && mk_unpack_ok(u); n--)
 		unpack_stream(r, u);

@@ -75,7 +75,7 @@ void pairs_remove(struct pairs *all, struct pair *p)
 	pair_free(p);
 }
 
-static void leave_it(void *p) { (void)p; }
+static void leave_it(void *) { }
 
 void pairs_clear(struct pairs *all)
 {

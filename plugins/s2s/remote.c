@@ -83,11 +83,10 @@ static void remote_free(struct remote *r)
 	mk_free(r);
 }
 
-static void pause_over(struct mk_inst *i, void *data)
+static void pause_over(struct mk_inst *, void *data)
 {
 	struct remote *r = data;
 
-	(void)i;
 	r->timer = NULL;
 	remote_leave(r);
 }
@@ -237,12 +236,11 @@ static void start_timer(struct route *t)
 	t->progress = t->is_open ? acks_progress(out_acks(t->out)) : 0;
 }
 
-static void waited_enough(struct mk_inst *i, void *data)
+static void waited_enough(struct mk_inst *, void *data)
 {
 	struct route *t = data;
 	struct remote *r = t->remote;
 
-	(void)i;
 	t->timer = NULL;
 	/* The delay is ours: the stream is still in a pacing queue. */
 	if (t->out != NULL && out_is_in_line(t->out) && ++t->rounds < ROUNDS_MAX) {
@@ -391,11 +389,10 @@ static void note_failure(struct remote *r, uint16_t error, const char *why)
 			mk_jid_full(r->jid), why);
 }
 
-static void end_pause(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *domain, void *data)
+static void end_pause(struct mk_inst *, struct mk_entity *, const struct mk_jid *domain, void *)
 {
 	struct remote *r = find(domain);
 
-	(void)i, (void)e, (void)data;
 	if (r == NULL)
 		return;
 	r->retry_at = 0;
@@ -517,11 +514,10 @@ static struct route *route_of(struct remote *r, const struct mk_jid *from)
 	return t;
 }
 
-static void retry_overdue(struct mk_inst *i, void *data)
+static void retry_overdue(struct mk_inst *, void *data)
 {
 	struct remote *r = data;
 
-	(void)i;
 	r->overdue_timer = NULL;
 	if (r->all->stage != MK_DRAIN_NONE) {
 		retry_overdue_in(r, OVERDUE_MIN_MS);
@@ -689,13 +685,12 @@ void question_back(struct mk_inst *i, struct question *q, const char *condition)
 
 static void drop_question(void *data) { question_free(data); }
 
-static void ask(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *domain, void *data)
+static void ask(struct mk_inst *i, struct mk_entity *, const struct mk_jid *domain, void *data)
 {
 	struct remote *r = remote_get(i, domain);
 	struct question *q = data;
 	struct out *o = find_out(r);
 
-	(void)e;
 	/* Anybody can make us connect to a domain by naming it, so limit the rate. */
 	if (r->outs == NULL && r->failures != 0 && mk_now_usec() < r->failed_at + PAUSE_MS * 1000) {
 		question_back(i, q, "remote-server-timeout");
@@ -759,11 +754,10 @@ static void reset(struct remote *r)
 
 static void reset_ended(void *ended) { sem_post(ended); }
 
-static void do_reset(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *domain, void *ended)
+static void do_reset(struct mk_inst *, struct mk_entity *, const struct mk_jid *domain, void *ended)
 {
 	struct remote *r = find(domain);
 
-	(void)i, (void)e;
 	if (r != NULL)
 		reset(r);
 	reset_ended(ended);

@@ -89,10 +89,9 @@ static void pack_if_here(const void *node, VISIT which, void *p)
 	mk_pack_int(p, t->counts != NULL ? *t->counts : t->handled);
 }
 
-int tallies_pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_session *s, const void *data,
+int tallies_pack(struct mk_inst *, const struct mk_entity *, const struct mk_session *, const void *,
 	struct mk_pack *p)
 {
-	(void)i, (void)e, (void)s, (void)data;
 	pthread_mutex_lock(&lock);
 	twalk_r(tallies.tree, pack_if_here, p);
 	pthread_mutex_unlock(&lock);
@@ -115,10 +114,9 @@ void tally_unpack(const struct mk_jid *from, struct mk_unpack *u)
 	mk_free(name);
 }
 
-int tallies_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *s, void *data,
-	struct mk_unpack *u, uint32_t version)
+int tallies_unpack(struct mk_inst *, struct mk_entity *, struct mk_session *, void *,
+	struct mk_unpack *u, uint32_t)
 {
-	(void)i, (void)e, (void)s, (void)data, (void)version;
 	while (mk_unpack_int(u, 0, 1) != 0 && mk_unpack_ok(u)) {
 		struct mk_jid *from = mk_unpack_jid(u);
 

@@ -335,10 +335,8 @@ static int check(const struct mk_conf_view *v, struct mk_diag *d)
 	return -MK_EINVAL;
 }
 
-static enum mk_verdict on_stanza(struct mk_inst *i, struct mk_ev_stanza *ev)
+static enum mk_verdict on_stanza(struct mk_inst *, struct mk_ev_stanza *)
 {
-	(void)i;
-	(void)ev;
 	return MK_NEXT;
 }
 

@@ -101,9 +101,8 @@ static void on_close(struct mk_inst *i, const struct mk_ev_session *ev)
 	writer_note(writer_of(i), ev->session, ENDED);
 }
 
-static void after_presence(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *user, void *data)
+static void after_presence(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *, void *)
 {
-	(void)user, (void)data;
 	for (struct mk_session *s = e != NULL ? mk_entity_sessions(e) : NULL; s != NULL;
 	     s = mk_session_next(s))
 		if (mk_session_is_open(s))
@@ -118,17 +117,15 @@ static enum mk_verdict on_presence(struct mk_inst *i, struct mk_ev_stanza *ev)
 	return MK_NEXT;
 }
 
-static int pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_session *s, const void *data,
-	struct mk_pack *p)
+static int pack(struct mk_inst *, const struct mk_entity *, const struct mk_session *, const void *,
+	struct mk_pack *)
 {
-	(void)i, (void)e, (void)s, (void)data, (void)p;
 	return 0;
 }
 
-static int unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *s, void *data,
-	struct mk_unpack *u, uint32_t version)
+static int unpack(struct mk_inst *i, struct mk_entity *, struct mk_session *s, void *data,
+	struct mk_unpack *, uint32_t)
 {
-	(void)e, (void)u, (void)version;
 	note(i, s, data);
 	return 0;
 }
@@ -146,13 +143,12 @@ static void add_to_snapshot(struct mk_inst *i, struct mk_session *s, void *all)
 	changes_add(all, s, *last);
 }
 
-static void take_snapshot(struct mk_inst *i, struct mk_store *st)
+static void take_snapshot(struct mk_inst *i, struct mk_store *)
 {
 	struct state *state = mk_inst_data(i);
 	struct changes all = { 0 };
 	const char *why;
 
-	(void)st;
 	/* Until then the sessions may still be with the process that an upgrade replaces. */
 	state->has_served = state->has_served || mk_server_is_serving(&why);
 	if (!state->has_served || !writer_snapshot_begin(state->writer))
@@ -188,9 +184,8 @@ static int load(struct mk_module *m)
 	return mk_slot_register(m, &how, &slot);
 }
 
-static int reload(struct mk_inst *i, const void *conf, struct mk_diag *d)
+static int reload(struct mk_inst *i, const void *conf, struct mk_diag *)
 {
-	(void)d;
 	writer_configure(writer_of(i), conf);
 	return 0;
 }

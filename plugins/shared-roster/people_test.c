@@ -56,11 +56,10 @@ static const char *seen(const struct people *p, const char *user, const char *on
 	return text;
 }
 
-static void test_members_see_each_other(void **state)
+static void test_members_see_each_other(void **)
 {
 	struct people *p = make(false, 100);
 
-	(void)state;
 	assert_string_equal(seen(p, "ann", NULL), "bob(Chiefs,Sales) eve(Chiefs) zoe(Chiefs)");
 	assert_string_equal(seen(p, "zoe", NULL), "ann(Chiefs) bob(Chiefs) eve(Chiefs)");
 	assert_string_equal(seen(p, "tim", NULL), "");
@@ -68,11 +67,10 @@ static void test_members_see_each_other(void **state)
 	people_unref(&p);
 }
 
-static void test_one_contact(void **state)
+static void test_one_contact(void **)
 {
 	struct people *p = make(false, 100);
 
-	(void)state;
 	assert_string_equal(seen(p, "ann", "bob"), "bob(Chiefs,Sales)");
 	assert_string_equal(seen(p, "ann", "tim"), "");
 	assert_string_equal(seen(p, "ann", "ann"), "");
@@ -80,12 +78,11 @@ static void test_one_contact(void **state)
 	people_unref(&p);
 }
 
-static void test_members_may_see_all_groups(void **state)
+static void test_members_may_see_all_groups(void **)
 {
 	struct people *p = people_new();
 	static const struct people_member a[] = { LOCAL("ann") }, b[] = { LOCAL("bob") };
 
-	(void)state;
 	people_add(p, "1", "ann", NULL);
 	people_add(p, "2", "bob", NULL);
 	people_add(p, "3", "tim", NULL);
@@ -98,12 +95,11 @@ static void test_members_may_see_all_groups(void **state)
 	people_unref(&p);
 }
 
-static void test_large_groups_are_left_out(void **state)
+static void test_large_groups_are_left_out(void **)
 {
 	struct people *p = make(false, 2);
 	struct people_line l;
 
-	(void)state;
 	assert_string_equal(seen(p, "ann", NULL), "bob(Sales)");
 	assert_true(people_line(p, 0, &l));
 	assert_string_equal(l.name, "Chiefs");
@@ -116,12 +112,11 @@ static void test_large_groups_are_left_out(void **state)
 	people_unref(&p);
 }
 
-static void test_a_change_is_seen_by_those_it_is_about(void **state)
+static void test_a_change_is_seen_by_those_it_is_about(void **)
 {
 	struct people *p = make(false, 100), *q = people_new();
 	static const struct people_member other[] = { LOCAL("ann"), LOCAL("tim") };
 
-	(void)state;
 	people_add(q, "uid=zoe", "zoe", "Zoe");
 	people_add(q, "uid=bob", "bob", NULL);
 	people_add(q, "uid=ann", "ann", "Ann A.");

@@ -111,10 +111,8 @@ static void tell(struct mk_inst *i, struct views *v)
 	mk_sessions_visit(i, look, v, views_free);
 }
 
-static void tell_post(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *bare, void *data)
+static void tell_post(struct mk_inst *i, struct mk_entity *, const struct mk_jid *, void *data)
 {
-	(void)e;
-	(void)bare;
 	tell(i, data);
 }
 
@@ -139,9 +137,8 @@ static void done(struct mk_inst *i, void *data)
 	mk_timer_start(i, wait, begin, NULL);
 }
 
-static void begin(struct mk_inst *i, void *data)
+static void begin(struct mk_inst *i, void *)
 {
-	(void)data;
 	mk_job(i, work, done, mk_alloc(sizeof(struct views *)));
 }
 
@@ -154,9 +151,8 @@ static int worker_start(struct mk_inst *i)
 
 /* ---- rosters -------------------------------------------------------------------------------------- */
 
-static bool wants(struct mk_inst *i)
+static bool wants(struct mk_inst *)
 {
-	(void)i;
 	return true;
 }
 
@@ -196,12 +192,11 @@ static bool is_incomplete(struct mk_inst *i)
 
 /* ---- for operators ---------------------------------------------------------------------------------- */
 
-static int run_groups(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+static int run_groups(struct mk_inst *i, struct mk_cmd *c, struct mk_store *)
 {
 	struct people *p = people_now(i);
 	struct people_line l;
 
-	(void)st;
 	if (p == NULL)
 		return mk_cmd_fail(c, -MK_EAGAIN, "the directory has not answered yet");
 	for (uint32_t k = 0; people_line(p, k, &l); k++) {
@@ -291,11 +286,10 @@ static const struct mk_metric *const metrics[] = { [M_DIR + DIR_M_SEARCHES] = &m
 	[M_READINGS] = &m_readings, NULL };
 static const char *const needs[] = { "svc:roster/1", NULL };
 
-static void check_services(struct mk_inst *i, struct mk_check *c, struct mk_store *st)
+static void check_services(struct mk_inst *i, struct mk_check *c, struct mk_store *)
 {
 	const struct state *s = mk_inst_data(i);
 
-	(void)st;
 	read_health(i, c, s->dir);
 }
 

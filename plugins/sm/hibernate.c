@@ -25,9 +25,8 @@ static void set_hibernating(struct sm *sm, struct mk_session *s, bool is_on)
 	mk_metric_add(sm->inst, HIBERNATING_NOW, is_on ? 1 : -1);
 }
 
-void hibernate_offline_done(struct mk_inst *i, struct mk_entity *e)
+void hibernate_offline_done(struct mk_inst *, struct mk_entity *e)
 {
-	(void)i;
 	for (struct mk_session *s = mk_entity_sessions(e); s != NULL; s = mk_session_next(s))
 		mk_session_unpin_record(s);
 }
@@ -36,19 +35,17 @@ void hibernate_offline_done(struct mk_inst *i, struct mk_entity *e)
 
 struct deletion { struct spool spool; struct mk_jid *account; };
 
-static void delete_work(struct mk_inst *i, struct mk_store *st, void *data)
+static void delete_work(struct mk_inst *, struct mk_store *st, void *data)
 {
 	const struct deletion *d = data;
 
-	(void)i;
 	spool_delete(st, &d->spool, d->account);
 }
 
-static void delete_done(struct mk_inst *i, void *data)
+static void delete_done(struct mk_inst *, void *data)
 {
 	struct deletion *d = data;
 
-	(void)i;
 	mk_jid_unref(&d->account);
 	mk_free(d);
 }
@@ -230,12 +227,11 @@ static void query_free(void *data)
 	mk_free(q);
 }
 
-static void query_apply(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *bare, void *data)
+static void query_apply(struct mk_inst *, struct mk_entity *, const struct mk_jid *, void *data)
 {
 	const struct query *q = data;
 	struct sm *sm = mk_session_is_open(q->session) ? sm_of(q->session) : NULL;
 
-	(void)i, (void)e, (void)bare;
 	if (sm != NULL)
 		decide(sm, q->session, q);
 	query_free(data);
@@ -311,11 +307,10 @@ struct load {
 	struct spool_entry entries[];
 };
 
-static void load_work(struct mk_inst *i, struct mk_store *st, void *data)
+static void load_work(struct mk_inst *, struct mk_store *st, void *data)
 {
 	struct load *l = data;
 
-	(void)i;
 	l->error = spool_read(st, &l->spool, l->client, l->entries);
 	if (l->error != -MK_EIO)
 		spool_delete(st, &l->spool, l->client);

@@ -10,18 +10,16 @@
 /* A session has it if it is a distributor. */
 static uint32_t slot;
 
-static int pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_session *s, const void *data,
+static int pack(struct mk_inst *, const struct mk_entity *, const struct mk_session *, const void *data,
 	struct mk_pack *p)
 {
-	(void)i, (void)e, (void)s;
 	mk_pack_int(p, *(const bool *)data);
 	return 0;
 }
 
-static int unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *s, void *data,
-	struct mk_unpack *u, uint32_t version)
+static int unpack(struct mk_inst *, struct mk_entity *, struct mk_session *, void *data,
+	struct mk_unpack *u, uint32_t)
 {
-	(void)i, (void)e, (void)s, (void)version;
 	*(bool *)data = mk_unpack_int(u, 0, 1) != 0;
 	return mk_unpack_ok(u) ? 0 : -MK_EINVAL;
 }

@@ -137,11 +137,10 @@ static int store_endpoint(struct mk_inst *i, struct mk_iq_req *r, struct mk_stor
 
 static bool is_name(const char *text) { return text != NULL && *text != '\0' && strlen(text) <= NAME_BYTES; }
 
-static enum mk_verdict on_register(struct mk_inst *i, struct mk_iq_req *r)
+static enum mk_verdict on_register(struct mk_inst *, struct mk_iq_req *r)
 {
 	const struct mk_elem *e = mk_iq_payload(r);
 
-	(void)i;
 	if (mk_iq_session(r) == NULL || !mk_str_eq(mk_jid_domain(mk_iq_from(r)), mk_jid_domain(mk_iq_to(r))))
 		mk_iq_error(r, MK_ERR_FORBIDDEN, "Only clients of this domain can register");
 	else if (!is_name(mk_elem_attr(e, "application")) || !is_name(mk_elem_attr(e, "instance")))
@@ -166,9 +165,8 @@ static enum mk_verdict send_waiting(struct mk_inst *i, struct mk_ev_stanza *ev, 
 	return MK_NEXT;
 }
 
-static enum mk_verdict on_presence(struct mk_inst *i, struct mk_ev_stanza *ev)
+static enum mk_verdict on_presence(struct mk_inst *, struct mk_ev_stanza *ev)
 {
-	(void)i;
 	if (mk_stanza_type(ev->stanza) != MK_TYPE_NONE || !is_to_own_domain(ev))
 		return MK_NEXT;
 	phone_note_distributor(ev->session);
@@ -210,11 +208,10 @@ static enum mk_verdict store_answer(struct mk_inst *i, struct mk_ev_stanza *ev, 
 	return MK_DONE;
 }
 
-static enum mk_verdict on_answer(struct mk_inst *i, struct mk_ev_stanza *ev)
+static enum mk_verdict on_answer(struct mk_inst *, struct mk_ev_stanza *ev)
 {
 	struct message_id id;
 
-	(void)i;
 	return is_to_own_domain(ev) && message_read_id(mk_stanza_id(ev->stanza), &id)
 		? mk_ev_job(ev, store_answer) : MK_NEXT;
 }
@@ -368,9 +365,8 @@ static const struct mk_metric *const metrics[] = { [ACCEPTED] = &accepted, [DELI
 static const struct mk_table *const tables[] = { &endpoint_table, &message_table, NULL };
 static const char *const needs[] = { "http", NULL };
 
-static void requirements(struct mk_requirements *r, const void *conf)
+static void requirements(struct mk_requirements *r, const void *)
 {
-	(void)conf;
 	mk_require_route(r, "unified-push", "no notification can arrive");
 }
 

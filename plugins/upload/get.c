@@ -68,11 +68,10 @@ static size_t piece_max(const struct get *g)
 	return g->end - g->at < (int64_t)g->room ? (size_t)(g->end - g->at) : g->room;
 }
 
-static void read_piece(struct mk_inst *i, struct mk_store *st, void *data)
+static void read_piece(struct mk_inst *i, struct mk_store *, void *data)
 {
 	struct get *g = data;
 
-	(void)st;
 	upload_read(i, &g->bytes, g->piece, piece_max(g), g->at, &g->n);
 }
 
@@ -225,11 +224,10 @@ static void push(struct get *g)
 		next(g);
 }
 
-static void has_read(struct mk_inst *i, void *data)
+static void has_read(struct mk_inst *, void *data)
 {
 	struct get *g = data;
 
-	(void)i;
 	g->is_busy = false;
 	push(g);
 }
@@ -360,11 +358,10 @@ static void respond(struct get *g)
 		push(g);
 }
 
-static void found(struct mk_inst *i, void *data)
+static void found(struct mk_inst *, void *data)
 {
 	struct get *g = data;
 
-	(void)i;
 	g->is_busy = false;
 	if (g->status == 0)
 		g->status = 503;               /* the plugin stops                  */
@@ -376,11 +373,10 @@ static void found(struct mk_inst *i, void *data)
 
 /* ---- what http calls -------------------------------------------------------------------------- */
 
-static void on_sent(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r)
+static void on_sent(struct mk_inst *, const struct mk_http *h, struct mk_http_req *r)
 {
 	struct get *g = *h->own(r);
 
-	(void)i;
 	if (g->is_busy)
 		return;
 	if (g->sent < g->n)
@@ -389,11 +385,10 @@ static void on_sent(struct mk_inst *i, const struct mk_http *h, struct mk_http_r
 		next(g);
 }
 
-static void on_lost(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r)
+static void on_lost(struct mk_inst *, const struct mk_http *h, struct mk_http_req *r)
 {
 	struct get *g = *h->own(r);
 
-	(void)i;
 	g->is_lost = true;
 	if (!g->is_busy)
 		end(g);
@@ -452,11 +447,10 @@ static void far_read(struct mk_inst *i, struct mk_store *st, void *data)
 	mk_free(p);
 }
 
-static void far_done(struct mk_inst *i, void *data)
+static void far_done(struct mk_inst *, void *data)
 {
 	struct far *f = data;
 
-	(void)i;
 	if (f->question != NULL)
 		mk_cluster_answer(&f->question, -MK_ECLOSED, MK_STR_NONE);
 	mk_jid_unref(&f->owner);
@@ -477,7 +471,7 @@ static bool far_parse(struct mk_str s, struct far *f)
 	       mk_parse_int((struct mk_str){ b + 1, (size_t)(end - b - 1) }, 0, UPLOAD_PIECE, &f->n) == 0;
 }
 
-static void on_read(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void on_read(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
 	struct far f = { .question = q }, *job;
@@ -486,7 +480,6 @@ static void on_read(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk
 	struct mk_str numbers = { m->bytes.p,
 		component != NULL ? (size_t)(component - m->bytes.p) : m->bytes.n };
 
-	(void)e;
 	if (q == NULL)
 		return;
 	if (m->about == NULL || numbers.n == 0 || !far_parse(numbers, &f)) {
@@ -506,18 +499,16 @@ static void far_forget(struct mk_inst *i, struct mk_store *st, void *data)
 	upload_remove_user(i, st, data, UPLOAD_BY_NAMES);
 }
 
-static void far_forgot(struct mk_inst *i, void *data)
+static void far_forgot(struct mk_inst *, void *data)
 {
 	struct mk_jid *user = data;
 
-	(void)i;
 	mk_jid_unref(&user);
 }
 
-static void on_forget(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void on_forget(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
-	(void)e;
 	if (q != NULL)
 		mk_cluster_answer(&q, 0, MK_STR_NONE);
 	if (m->about != NULL)

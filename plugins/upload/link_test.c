@@ -24,12 +24,11 @@ static const char *path_of(struct mk_arena *a, const struct upload_slot *s)
 	return mk_arena_printf(a, "%s/%s/%s", s->domain, key, s->name);
 }
 
-static void test_a_slot_comes_back(void **state)
+static void test_a_slot_comes_back(void **)
 {
 	struct mk_arena *a = mk_arena_new();
 	struct upload_slot s;
 
-	(void)state;
 	assert_int_equal(upload_slot_read(a, secret, secret, path_of(a, &slot), upload_slot_write(a, secret,
 		&slot),
 		&s), 0);
@@ -42,7 +41,7 @@ static void test_a_slot_comes_back(void **state)
 }
 
 /* Each byte of an address and of a slot matters. */
-static void test_nothing_can_be_changed(void **state)
+static void test_nothing_can_be_changed(void **)
 {
 	struct mk_arena *a = mk_arena_new();
 	const char *path = path_of(a, &slot), *query = upload_slot_write(a, secret, &slot), *domain, *name;
@@ -50,7 +49,6 @@ static void test_nothing_can_be_changed(void **state)
 	struct upload_slot s;
 	int64_t id;
 
-	(void)state;
 	for (size_t i = 0; path[i] != '\0'; i++) {
 		char *other = mk_arena_strdup(a, path);
 		other[i] ^= 1;
@@ -70,7 +68,7 @@ static void test_nothing_can_be_changed(void **state)
 }
 
 /* Slots that the previous release has given out stay valid. */
-static void test_a_slot_in_other_spellings(void **state)
+static void test_a_slot_in_other_spellings(void **)
 {
 	static const char *const types[] = { "image%2Fsvg%2Bxml%3B%20a%3Db", "image/svg+xml;%20a=b",
 		"image%2fsvg%2bxml%3b+a%3db" };
@@ -78,7 +76,6 @@ static void test_a_slot_in_other_spellings(void **state)
 	struct upload_slot given = slot, s;
 	const char *signature;
 
-	(void)state;
 	given.type = "image/svg+xml; a=b";
 	signature = strstr(upload_slot_write(a, secret, &given), "signature=");
 	assert_string_equal(signature, "signature=91d947beff06cd4b899d7fd5ce9bc907");
@@ -90,7 +87,7 @@ static void test_a_slot_in_other_spellings(void **state)
 	mk_arena_free(&a);
 }
 
-static void test_type_parameters(void **state)
+static void test_type_parameters(void **)
 {
 	static const struct { const char *type, *field; } sent[] = {
 		{ "video/webm; codecs=\"vp8, opus\"", "video/webm; codecs=\"vp8, opus\"" },
@@ -102,7 +99,6 @@ static void test_type_parameters(void **state)
 	};
 	struct mk_arena *a = mk_arena_new();
 
-	(void)state;
 	for (size_t i = 0; i < sizeof sent / sizeof *sent; i++) {
 		assert_true(upload_type_ok(sent[i].type));
 		assert_string_equal(upload_type_field(a, sent[i].type), sent[i].field);
@@ -114,12 +110,11 @@ static void test_type_parameters(void **state)
 	mk_arena_free(&a);
 }
 
-static void test_names(void **state)
+static void test_names(void **)
 {
 	struct mk_arena *a = mk_arena_new();
 	char longest[400];
 
-	(void)state;
 	assert_string_equal(upload_name_clean(a, "très cool.jpg"), "très cool.jpg");
 	assert_string_equal(upload_name_clean(a, "../a\\b\n.txt"), ".._a_b_.txt");
 	assert_string_equal(upload_name_clean(a, ".."), "file");
@@ -136,11 +131,10 @@ static void test_names(void **state)
 	mk_arena_free(&a);
 }
 
-static void test_types(void **state)
+static void test_types(void **)
 {
 	static const char *const list[] = { "image/*", "text/plain" };
 
-	(void)state;
 	assert_true(upload_type_ok("image/png") && upload_type_ok("text/plain; charset=utf-8"));
 	assert_false(upload_type_ok("image") || upload_type_ok("/png") || upload_type_ok("a/b\r\nc: d"));
 	assert_true(upload_type_is("IMAGE/png", list, 2) && upload_type_is("text/plain;charset=utf-8", list, 2));
@@ -172,9 +166,8 @@ static const struct { const char *field; enum upload_range r; int64_t from, n; }
 	{ "lines=1-2", UPLOAD_ALL, 0, 1000 },
 };
 
-static void test_ranges(void **state)
+static void test_ranges(void **)
 {
-	(void)state;
 	for (size_t i = 0; i < sizeof ranges / sizeof *ranges; i++) {
 		int64_t from, n;
 		enum upload_range r = upload_range_read(ranges[i].field, 1000, &from, &n);

@@ -13,9 +13,8 @@
 
 #define OLDER '-' /* ends the value of the option that leads to the next page */
 
-static bool may(struct mk_inst *i, const struct mk_jid *asker)
+static bool may(struct mk_inst *, const struct mk_jid *asker)
 {
-	(void)i;
 	return mk_self_service_allows(asker, MK_SELF_DELETION);
 }
 
@@ -51,13 +50,12 @@ static void offer(const struct mk_adhoc *h, struct mk_adhoc_call *c, const struc
 	h->go_on(c, has_more ? MK_ADHOC_NEXT : MK_ADHOC_COMPLETE);
 }
 
-static int run(struct mk_inst *i, const struct mk_adhoc *h, struct mk_adhoc_call *c, struct mk_store *st)
+static int run(struct mk_inst *, const struct mk_adhoc *h, struct mk_adhoc_call *c, struct mk_store *)
 {
 	const unsigned stage = h->stage(c);
 	const struct mk_str id = stage != 0 ? h->value(c, field_of(h->arena(c), stage - 1), 0) : MK_STR_NONE;
 	const bool lists = id.n == 0 || id.p[id.n - 1] == OLDER;
 
-	(void)i, (void)st;
 	if (stage != 0 && id.n == 0)
 		return h->fail(c, MK_ERR_BAD_REQUEST, "Choose a file.");
 	if (h->told(c, 0) == NULL) {

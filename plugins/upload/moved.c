@@ -54,13 +54,12 @@ static int store(struct mk_store *st, struct mk_value *row)
 	return s <= MK_STORE_NOTFOUND ? 0 : -MK_EIO;
 }
 
-static int prepare_move(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
+static int prepare_move(struct mk_inst *, struct mk_store *st, const struct mk_jid *user)
 {
 	struct mk_value row[COLUMNS] = { mk_text(mk_jid_domain(user)), mk_text(mk_jid_local(user)),
 		mk_int(mk_region_here()) };
 	int r = count_here(st, mk_jid_domain(user), mk_jid_local(user), row);
 
-	(void)i;
 	return r < 0 ? r : store(st, row);
 }
 

@@ -44,11 +44,10 @@ static struct mk_cursor brief_walk(void)
 
 enum { LIST_MAX = 1000, DELETION_MS = 2000, PAUSE_MS = 100 };
 
-static bool is_other_instance(struct mk_inst *giver, const void *fns, void *arg)
+static bool is_other_instance(struct mk_inst *giver, const void *, void *arg)
 {
 	struct mk_inst **sought = arg;
 
-	(void)fns;
 	if (giver == *sought)
 		*sought = NULL;
 	return *sought != NULL;

@@ -151,17 +151,15 @@ static void end(struct put *p)
 	upload_refuse(h, r, status, words_for(status));
 }
 
-static void abandoned(struct mk_inst *i, void *data)
+static void abandoned(struct mk_inst *, void *data)
 {
-	(void)i;
 	end(data);
 }
 
-static void finished(struct mk_inst *i, void *data)
+static void finished(struct mk_inst *, void *data)
 {
 	struct put *p = data;
 
-	(void)i;
 	if (!p->has_run || p->err < 0)
 		p->status = p->err == -MK_EPERM ? 403 : p->err == UPLOAD_NO_ROOM ? 507 : 503;
 	end(p);
@@ -169,11 +167,10 @@ static void finished(struct mk_inst *i, void *data)
 
 static void go_on(struct put *p);
 
-static void done(struct mk_inst *i, void *data)
+static void done(struct mk_inst *, void *data)
 {
 	struct put *p = data;
 
-	(void)i;
 	p->is_busy = false;
 	if (!p->has_run)
 		p->status = 503;
@@ -232,11 +229,10 @@ static void go_on(struct put *p)
 
 /* ---- what http calls ---------------------------------------------------------------------------- */
 
-static void on_data(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r, struct mk_str piece)
+static void on_data(struct mk_inst *, const struct mk_http *h, struct mk_http_req *r, struct mk_str piece)
 {
 	struct put *p = *h->own(r);
 
-	(void)i;
 	if (piece.n == 0)
 		p->is_over = true;
 	else
@@ -244,11 +240,10 @@ static void on_data(struct mk_inst *i, const struct mk_http *h, struct mk_http_r
 	go_on(p);
 }
 
-static void on_lost(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r)
+static void on_lost(struct mk_inst *, const struct mk_http *h, struct mk_http_req *r)
 {
 	struct put *p = *h->own(r);
 
-	(void)i;
 	p->is_lost = true;
 	if (!p->is_busy)
 		go_on(p);

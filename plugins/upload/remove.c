@@ -102,13 +102,12 @@ void upload_end_removal(struct mk_store *st, const struct upload_found *f)
 	mk_delete(st, &upload_removal_table, key);
 }
 
-static int forget_guest(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
+static int forget_guest(struct mk_inst *, struct mk_store *st, const struct mk_jid *user)
 {
 	struct mk_arena *a = mk_store_arena(st);
 	const struct mk_value key[] = { mk_textz("*"), user_subject(st, mk_str_copy(a, mk_jid_domain(user)).p,
 		upload_hash(a, mk_str_copy(a, mk_jid_local(user)).p)) };
 
-	(void)i;
 	return mk_store_failure(mk_delete(st, &upload_removal_table, key));
 }
 

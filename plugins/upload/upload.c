@@ -288,14 +288,12 @@ static enum mk_verdict on_request(struct mk_inst *i, struct mk_iq_req *r)
 
 /* ---- service discovery ------------------------------------------------------------------------ */
 
-static void disco_form(struct mk_inst *i, const struct mk_jid *about, const char *node,
-	const struct mk_jid *asker, struct mk_elem *query)
+static void disco_form(struct mk_inst *i, const struct mk_jid *, const char *node,
+	const struct mk_jid *, struct mk_elem *query)
 {
 	const struct upload_conf *c = mk_inst_conf(i);
 	char size[24];
 
-	(void)about;
-	(void)asker;
 	if (node != NULL)
 		return;
 	snprintf(size, sizeof size, "%lld", (long long)c->max_size);

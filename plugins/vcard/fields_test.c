@@ -16,13 +16,12 @@ static struct mk_elem *xml(struct mk_arena *a, const char *z)
 	return e;
 }
 
-static void test_fields_of_a_vcard(void **state)
+static void test_fields_of_a_vcard(void **)
 {
 	struct mk_arena *a = mk_arena_new();
 	struct mk_str f[MK_VCARD_FIELD_COUNT];
 	struct mk_jid *user;
 
-	(void)state;
 	assert_int_equal(mk_jid_parsez("juliet@capulet.com", &user), 0);
 	fields_split(fields_join(a, user, xml(a, "<vCard xmlns='vcard-temp'><FN>Juliet\nCapulet</FN>"
 		"<N><FAMILY>Capulet</FAMILY><GIVEN>Juliet</GIVEN></N><ADR><WORK/><CTRY/></ADR>"
@@ -39,7 +38,7 @@ static void test_fields_of_a_vcard(void **state)
 	mk_arena_free(&a);
 }
 
-static void test_words_match(void **state)
+static void test_words_match(void **)
 {
 	static const struct { const char *text, *asked; bool is; } cases[] = {
 		{ "Juliet Capulet", "jul", true }, { "Juliet Capulet", "Capulet juliet", true },
@@ -49,17 +48,15 @@ static void test_words_match(void **state)
 		{ "Ren\u00e9e", "ren\u00e9", true }, { "Ren\u00e9e", "renate", false },
 	};
 
-	(void)state;
 	for (size_t k = 0; k < sizeof cases / sizeof *cases; k++)
 		assert_int_equal(fields_match(mk_strz(cases[k].text), mk_strz(cases[k].asked)), cases[k].is);
 }
 
-static void test_the_hash_of_a_picture(void **state)
+static void test_the_hash_of_a_picture(void **)
 {
 	struct mk_arena *a = mk_arena_new();
 	char hash[41] = "";
 
-	(void)state;
 	assert_true(fields_photo(xml(a, "<vCard xmlns='vcard-temp'><PHOTO><TYPE>image/png</TYPE>"
 		"<BINVAL>\n  YW\n  Jj  </BINVAL></PHOTO></vCard>"), hash));
 	assert_string_equal(hash, "a9993e364706816aba3e25717850c26c9cd0d89d");         /* "abc"     */

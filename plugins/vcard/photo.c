@@ -20,24 +20,22 @@ struct photo { uint8_t state; bool is_stale; char hash[41]; };
 static uint32_t slot;
 
 /* Storage doesn't tell that there was a picture, whose removal contacts have to hear of. */
-static int photo_pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_session *s,
+static int photo_pack(struct mk_inst *, const struct mk_entity *, const struct mk_session *,
 	const void *data, struct mk_pack *p)
 {
 	const struct photo *photo = data;
 
-	(void)i, (void)e, (void)s;
 	mk_pack_int(p, mk_pack_is_for_upgrade(p) ? photo->state : UNKNOWN);
 	mk_pack_str(p, mk_strz(mk_pack_is_for_upgrade(p) ? photo->hash : ""));
 	return 0;
 }
 
-static int photo_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *s, void *data,
-	struct mk_unpack *u, uint32_t version)
+static int photo_unpack(struct mk_inst *, struct mk_entity *, struct mk_session *, void *data,
+	struct mk_unpack *u, uint32_t)
 {
 	struct photo *photo = data;
 	struct mk_str hash;
 
-	(void)i, (void)e, (void)s, (void)version;
 	photo->state = (uint8_t)mk_unpack_int(u, UNKNOWN, HAS);
 	hash = mk_unpack_str(u);
 	if (hash.n >= sizeof photo->hash)
@@ -95,12 +93,11 @@ static struct look *look_new(void)
 	return l;
 }
 
-static void look(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_store *st, void *data)
+static void look(struct mk_inst *, struct mk_ev_stanza *ev, struct mk_store *st, void *data)
 {
 	struct look *l = data;
 	struct mk_jid *user = mk_jid_to_bare(ev->from);
 
-	(void)i;
 	l->err = store_photo(st, user, l->hash);
 	mk_jid_unref(&user);
 }
@@ -166,11 +163,10 @@ static void tell_contacts(struct mk_inst *i, struct mk_session *s, const struct 
 	mk_stanza_unref(&st);
 }
 
-static void reread_work(struct mk_inst *i, struct mk_store *st, void *data)
+static void reread_work(struct mk_inst *, struct mk_store *st, void *data)
 {
 	struct look *l = data;
 
-	(void)i;
 	l->err = store_photo(st, l->user, l->hash);
 }
 
@@ -196,11 +192,10 @@ static void reread_done(struct mk_inst *i, void *data)
 }
 
 /* The entity is held, so that reads don't overtake each other. */
-static void reread(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *user, void *data)
+static void reread(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *user, void *)
 {
 	const struct photo *p = e != NULL ? mk_entity_slot_peek(e, slot) : NULL;
 
-	(void)data;
 	/* Otherwise it is read when it is needed. */
 	if (p == NULL || p->state == UNKNOWN)
 		return;

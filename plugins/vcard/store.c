@@ -52,13 +52,12 @@ static void key_make(struct mk_value key[2], const struct mk_jid *user)
 	key[C_NAME] = mk_text(mk_jid_local(user));
 }
 
-int store_get(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, struct mk_elem **out)
+int store_get(struct mk_inst *, struct mk_store *st, const struct mk_jid *user, struct mk_elem **out)
 {
 	struct mk_value key[2];
 	struct mk_row row;
 	int r;
 
-	(void)i;
 	key_make(key, user);
 	r = mk_store_code(mk_get(st, &vcard_table, key, &row));
 	if (r == 0 && mk_elem_read(mk_store_arena(st), mk_value_str(&row.v[C_VCARD]), out) < 0)

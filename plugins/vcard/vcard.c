@@ -160,9 +160,8 @@ static int portable_read(struct mk_inst *i, struct mk_store *st, const struct mk
 }
 
 static int portable_remove(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
-	const struct mk_elem *e, struct mk_portable *p)
+	const struct mk_elem *, struct mk_portable *p)
 {
-	(void)e;
 	mk_portable_took(p, 1);
 	return mk_portable_is_trial(p) ? 0 : store_set(i, st, user, NULL, true);
 }

@@ -101,29 +101,26 @@ static void is(struct mk_arena *a, const struct mk_elem *e, const char *wanted)
 		fail_msg("%.*s", (int)s.n, s.p);
 }
 
-static void test_the_example_to_vcard_4(void **state)
+static void test_the_example_to_vcard_4(void **)
 {
 	struct mk_arena *a = mk_arena_new();
 
-	(void)state;
 	is(a, convert_to_4(a, xml(a, temp)), four);
 	mk_arena_free(&a);
 }
 
-static void test_there_and_back(void **state)
+static void test_there_and_back(void **)
 {
 	struct mk_arena *a = mk_arena_new();
 
-	(void)state;
 	is(a, convert_to_temp(a, convert_to_4(a, xml(a, temp)), NULL), temp);
 	mk_arena_free(&a);
 }
 
-static void test_pictures_stay(void **state)
+static void test_pictures_stay(void **)
 {
 	struct mk_arena *a = mk_arena_new();
 
-	(void)state;
 	is(a, convert_to_temp(a, xml(a, "<vcard xmlns='" NS_4 "'><fn><text>Juliet</text></fn>"
 			"<photo><uri>data:image/png;base64,AAAA</uri></photo></vcard>"),
 			xml(a, "<vCard xmlns='vcard-temp'><FN>J</FN><PHOTO><BINVAL>BBBB</BINVAL></PHOTO></vCard>")),
@@ -131,11 +128,10 @@ static void test_pictures_stay(void **state)
 	mk_arena_free(&a);
 }
 
-static void test_what_makes_no_sense_is_left_out(void **state)
+static void test_what_makes_no_sense_is_left_out(void **)
 {
 	struct mk_arena *a = mk_arena_new();
 
-	(void)state;
 	is(a, convert_to_temp(a, xml(a, "<vcard xmlns='" NS_4 "'><geo><uri>geo:</uri></geo><fn/>"
 			"<impp><uri>sip:a@example.org</uri></impp><x-other><text>x</text></x-other><url><uri>a</uri>"
 			"</url></vcard>"), NULL), "<vCard xmlns='vcard-temp'><URL>a</URL></vCard>");

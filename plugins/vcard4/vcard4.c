@@ -31,9 +31,8 @@ static void note(struct mk_inst *i, int err, unsigned what, const struct mk_jid 
 
 /* ---- from PEP ------------------------------------------------------------------------------------------ */
 
-static bool wants(struct mk_inst *i, const struct mk_jid *service, const char *node)
+static bool wants(struct mk_inst *, const struct mk_jid *service, const char *node)
 {
-	(void)i;
 	return mk_jid_local(service).n != 0 && mk_streq(node, NODE);
 }
 
@@ -96,10 +95,9 @@ static int follow_pep(struct mk_inst *i, struct mk_store *st, const struct mk_ji
 }
 
 static void pep_changed(struct mk_inst *i, struct mk_store *st, enum mk_pubsub_event what,
-	const struct mk_jid *service, const char *node, const struct mk_pubsub_item *item,
+	const struct mk_jid *service, const char *, const struct mk_pubsub_item *item,
 	const struct mk_jid *by)
 {
-	(void)node;
 	if (what != MK_PUBSUB_PUBLISHED ||
 	    (!mk_jid_is_bare(by) && item->payload != NULL && mk_elem_is(item->payload, "vcard", NS_4)))
 		note(i, follow_pep(i, st, service, false), TO_TEMP, service);

@@ -22,10 +22,9 @@ static int list(struct mk_inst *, struct mk_store *st, const struct mk_jid *user
 	return svc != NULL ? svc->list(http, st, user, list_out) : 0;
 }
 
-static void on_question(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void on_question(struct mk_inst *, const struct mk_cluster_msg *, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
-	(void)i, (void)m, (void)e;
 	if (q != NULL)
 		mk_cluster_answer(&q, 0, MK_STR_NONE);
 }
@@ -78,22 +77,20 @@ struct fetch {
 	const char *password;
 };
 
-static void fetch(struct mk_inst *i, struct mk_store *st, void *data)
+static void fetch(struct mk_inst *, struct mk_store *st, void *data)
 {
 	struct fetch *f = data;
 	const char *password;
 
-	(void)i;
 	f->err = f->http->session_password(f->req, st, f->http->param(f->req, "renew") != NULL, &password);
 	if (f->err == 0)
 		f->password = mk_arena_strdup(f->http->arena(f->req), password);
 }
 
-static void answer(struct mk_inst *i, void *data)
+static void answer(struct mk_inst *, void *data)
 {
 	const struct fetch *f = data;
 
-	(void)i;
 	shared_login_write(f->http, f->req, f->err, "password", f->password);
 	f->http->answer(f->req);
 }

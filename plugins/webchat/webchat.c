@@ -92,11 +92,10 @@ static void send_notice(const struct page_request *p)
 	p->http->answer(p->req);
 }
 
-static void send_page(struct mk_inst *i, void *data)
+static void send_page(struct mk_inst *, void *data)
 {
 	const struct page_request *p = data;
 
-	(void)i;
 	if (!p->is_installed) {
 		send_notice(p);
 		return;
@@ -116,11 +115,10 @@ static struct mk_jid *default_domain(const struct settings *c, const struct mk_h
 	return h->domain(r);
 }
 
-static bool put_endpoints(struct mk_inst *plugin, const void *table, void *config)
+static bool put_endpoints(struct mk_inst *, const void *table, void *config)
 {
 	const struct mk_http_routes *routes = table;
 
-	(void)plugin;
 	for (size_t k = 0; k < routes->n; k++) {
 		const struct mk_http_route *r =
 			(const void *)((const char *)routes->v + k * routes->route_size);
@@ -296,13 +294,12 @@ static int check(const struct mk_conf_view *v, struct mk_diag *d)
 	return -MK_EINVAL;
 }
 
-static void requirements(struct mk_requirements *r, const void *conf)
+static void requirements(struct mk_requirements *r, const void *)
 {
 	static const char consequence[] = "the web client cannot connect";
 	bool uses_bosh = !mk_require_plugin(r, "websocket", NULL) && mk_require_plugin(r, "bosh", NULL);
 	const char *transport = uses_bosh ? "bosh" : "websocket";
 
-	(void)conf;
 	if (mk_require_route(r, "webchat", "nobody can open the web client") &&
 	    mk_require_plugin(r, transport, consequence))
 		mk_require_route(r, transport, consequence);

@@ -137,14 +137,13 @@ static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	return add_rows(c, st, &rows);
 }
 
-static int run_revoke(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+static int run_revoke(struct mk_inst *, struct mk_cmd *c, struct mk_store *st)
 {
 	const struct mk_jid *room = mk_cmd_arg_jid(c, "room");
 	const struct mk_value key[] = { mk_text(mk_claim_domain(room)), mk_text(mk_jid_bare(room)),
 		mk_textz(mk_cmd_arg(c, "name")) };
 	enum mk_store_status s = mk_delete(st, &webhook_table, key);
 
-	(void)i;
 	if (s == MK_STORE_NOTFOUND || s == MK_STORE_INVALID)
 		return mk_cmd_fail(c, -MK_ENOENT, "there is no such webhook");
 	return s == MK_STORE_OK ? 0 : cmd_no_storage(c);

@@ -29,12 +29,11 @@ static void finish(struct post *p, int error)
 	mk_free(p);
 }
 
-static void on_answer(struct mk_inst *i, const struct mk_stanza *answer, void *post)
+static void on_answer(struct mk_inst *, const struct mk_stanza *answer, void *post)
 {
 	const struct mk_elem *e =
 		answer != NULL ? mk_elem_child(mk_stanza_elem(answer), "error", NULL) : NULL;
 
-	(void)i;
 	if (e == NULL)
 		finish(post, answer != NULL ? 0 : -MK_ETIMEOUT);
 	else if (mk_elem_child(e, "item-not-found", NULL) != NULL || mk_elem_child(e, "gone", NULL) != NULL)
@@ -43,12 +42,11 @@ static void on_answer(struct mk_inst *i, const struct mk_stanza *answer, void *p
 		finish(post, mk_elem_child(e, "not-acceptable", NULL) != NULL ? -MK_EINVAL : -MK_EAGAIN);
 }
 
-static void find_webhook(struct mk_inst *i, struct mk_store *st, void *data)
+static void find_webhook(struct mk_inst *, struct mk_store *st, void *data)
 {
 	struct post *p = data;
 	struct mk_rows rows;
 
-	(void)i;
 	if (store_list(st, p->room, &rows) < 0)
 		return;
 	p->error = -MK_EAUTH;
@@ -99,12 +97,11 @@ static void ask_room(struct mk_inst *i, void *data)
 	mk_iq_ask(i, &iq, TIMEOUT_MS, on_answer, p);
 }
 
-void post_handle(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+void post_handle(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
 	struct post *p;
 
-	(void)e;
 	if (q == NULL)
 		return;
 	if (m->about == NULL || m->bytes.n <= HASH_BYTES) {

@@ -73,13 +73,12 @@ int store_list(struct mk_store *st, const struct mk_jid *room, struct mk_rows *o
 }
 
 /* Reads first, so that rooms without webhooks cause no write. */
-int store_erase_room(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room)
+int store_erase_room(struct mk_inst *, struct mk_store *st, const struct mk_jid *room)
 {
 	struct mk_rows rows;
 	uint64_t count;
 	int r = store_list(st, room, &rows);
 
-	(void)i;
 	if (r < 0 || rows.n == 0)
 		return r;
 	return mk_store_failure(mk_delete_range(st, &webhook_table, rows.row[0].v, NULL, &count));

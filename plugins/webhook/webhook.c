@@ -70,9 +70,8 @@ static int check(const struct mk_conf_view *v, struct mk_diag *d)
 	return ok ? 0 : -MK_EINVAL;
 }
 
-static void requirements(struct mk_requirements *r, const void *conf)
+static void requirements(struct mk_requirements *r, const void *)
 {
-	(void)conf;
 	mk_require_route(r, "webhook", "no webhook can be called");
 	if (!mk_require_plugin(r, "muc-light", NULL))
 		mk_require_plugin(r, "muc", "there are no rooms to post to");
@@ -80,12 +79,11 @@ static void requirements(struct mk_requirements *r, const void *conf)
 
 /* Only a warning, since the domain may have no webhooks. */
 static void domain_health(struct mk_inst *i, struct mk_check *c, const struct mk_jid *domain,
-	struct mk_store *st)
+	struct mk_store *)
 {
 	struct mk_arena *a = mk_check_arena(c);
 	const char *base = base_url(i, a, mk_jid_domain(domain));
 
-	(void)st;
 	if (mk_check_may_probe(c))
 		mk_probe_route(c, "webhook", mk_arena_printf(a, "%s" WEBHOOK_PATH, base), "webhook.url",
 			MK_CHECK_WARNING);

@@ -3,11 +3,10 @@
 #include <strings.h>
 
 /* Twice the requests that one account can have under way, so that it can't occupy all connections. */
-static const struct mk_http_policy *policy_of(const char *group)
+static const struct mk_http_policy *policy_of(const char *)
 {
 	static const struct mk_http_policy policy = { .size = sizeof policy, .max_connections = 16 };
 
-	(void)group;
 	return &policy;
 }
 

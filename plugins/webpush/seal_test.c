@@ -19,14 +19,13 @@
 #define AS_PUBLIC  "BP4z9KsN6nGRTbVYI_c7VJSPQTBtkgcy27mlmlMoZIIgDll6e3vCYLocInmYWAmS6TlzAC8wEqKK6PBru3jl7A8"
 #define AS_PRIVATE "yfWPiYE-n46HLnH0KqZOF1fJJU3MYrct3AELtAQ-oRw"
 
-static void test_the_example_of_rfc_8291(void **state)
+static void test_the_example_of_rfc_8291(void **)
 {
 	static const char text[] = "When I grow up, I want to be a watermelon";
 	uint8_t private[SEAL_PRIVATE], public[SEAL_PUBLIC], salt[SEAL_SALT], out[sizeof text - 1 + SEAL_MORE];
 	struct mk_arena *a = mk_arena_new();
 	struct seal_to to;
 
-	(void)state;
 	assert_int_equal(seal_bytes(mk_strz(UA_PUBLIC), to.key, sizeof to.key), 0);
 	assert_int_equal(seal_bytes(MK_STR("BTBZMqHH6r4Tts7J_aSIgg"), to.secret, sizeof to.secret), 0);
 	assert_int_equal(seal_bytes(mk_strz(AS_PRIVATE), private, sizeof private), 0);
@@ -43,11 +42,10 @@ static void test_the_example_of_rfc_8291(void **state)
 	mk_arena_free(&a);
 }
 
-static void test_base64(void **state)
+static void test_base64(void **)
 {
 	uint8_t out[16];
 
-	(void)state;
 	assert_int_equal(seal_bytes(MK_STR("BTBZMqHH6r4Tts7J_aSIgg=="), out, 16), 0);
 	assert_int_equal(seal_bytes(MK_STR("BTBZMqHH6r4Tts7J_aSIg"), out, 16), -MK_EINVAL);
 	assert_int_equal(seal_bytes(MK_STR("BTBZMqHH6r4Tts7J_aSIgggg"), out, 16), -MK_EINVAL);
@@ -55,12 +53,11 @@ static void test_base64(void **state)
 	assert_int_equal(seal_bytes(MK_STR_NONE, out, 16), -MK_EINVAL);
 }
 
-static void test_a_key_is_the_same_each_time(void **state)
+static void test_a_key_is_the_same_each_time(void **)
 {
 	/* Above the order of the curve, so that the next one is taken. */
 	uint8_t seed[32], one[SEAL_PRIVATE], other[SEAL_PRIVATE];
 
-	(void)state;
 	memset(seed, 0xff, sizeof seed);
 	seal_private(seed, one);
 	seal_private(seed, other);
@@ -80,14 +77,13 @@ int gnutls_privkey_sign_data(gnutls_privkey_t key, gnutls_digest_algorithm_t has
 		: real(key, hash, flags, data, signature);
 }
 
-static void test_a_token_stays_the_same_in_fips_mode(void **state)
+static void test_a_token_stays_the_same_in_fips_mode(void **)
 {
 	const uint8_t key[SEAL_PRIVATE] = { 1 }, other_key[SEAL_PRIVATE] = { 2 };
 	struct mk_arena *a = mk_arena_new();
 	const char *origin = "https://push.example", *contact = "mailto:a@example.org";
 	const char *first = seal_authorization(a, key, origin, contact, 1);
 
-	(void)state;
 	assert_non_null(first);
 	assert_memory_not_equal(seal_authorization(a, other_key, origin, contact, 1), first,
 		strcspn(first, ","));
@@ -99,7 +95,7 @@ static void test_a_token_stays_the_same_in_fips_mode(void **state)
 	mk_arena_free(&a);
 }
 
-static void test_origins(void **state)
+static void test_origins(void **)
 {
 	static const struct { const char *url, *origin; } rows[] = {
 		{ "https://push.example/a?b", "https://push.example" },
@@ -109,7 +105,6 @@ static void test_origins(void **state)
 	};
 	struct mk_arena *a = mk_arena_new();
 
-	(void)state;
 	for (size_t i = 0; i < sizeof rows / sizeof *rows; i++)
 		if (!mk_streq(post_origin(a, rows[i].url), rows[i].origin))
 			fail_msg("%s", rows[i].url);

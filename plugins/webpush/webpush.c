@@ -188,7 +188,7 @@ static void answer(struct mk_inst *i, struct mk_iq_req *r, const struct mk_http_
 struct notification { struct mk_http_client_request request; char *origin; };
 
 /* In a job. Leaves the notification in mk_iq_data, or answers r. */
-static int prepare(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
+static int prepare(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *)
 {
 	const struct webpush_conf *c = mk_inst_conf(i);
 	const struct mk_elem *pubsub = mk_iq_payload(r), *item;
@@ -200,7 +200,6 @@ static int prepare(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 	uint8_t *body;
 	struct notification *n;
 
-	(void)st;
 	item = mk_elem_child(pubsub, "publish", NULL);
 	item = item != NULL ? mk_elem_child(item, "item", NULL) : NULL;
 	item = item != NULL ? mk_elem_child(item, "notification", NS) : NULL;
@@ -255,11 +254,10 @@ static void publish(struct mk_inst *i, struct mk_iq_req *r, int err)
 }
 
 /* Only this server publishes here, for its users: what they send themselves is from a full address. */
-static enum mk_verdict on_publish(struct mk_inst *i, struct mk_iq_req *r)
+static enum mk_verdict on_publish(struct mk_inst *, struct mk_iq_req *r)
 {
 	const struct mk_jid *from = mk_iq_from(r);
 
-	(void)i;
 	if (mk_jid_resource(from).n == 0 && mk_jid_local(from).n != 0 &&
 	    mk_str_eq(mk_jid_domain(from), mk_claim_domain(mk_iq_to(r))))
 		return mk_iq_job_then(r, prepare, publish);
@@ -270,15 +268,12 @@ static enum mk_verdict on_publish(struct mk_inst *i, struct mk_iq_req *r)
 /* ---- service discovery ---------------------------------------------------------------------------- */
 
 /* The key that a browser wants as applicationServerKey. */
-static void tell_key(struct mk_inst *i, const struct mk_jid *about, const char *node,
-	const struct mk_jid *asker, struct mk_elem *query)
+static void tell_key(struct mk_inst *, const struct mk_jid *, const char *node,
+	const struct mk_jid *, struct mk_elem *query)
 {
 	uint8_t private[SEAL_PRIVATE], public[SEAL_PUBLIC];
 	struct mk_arena *a;
 
-	(void)i;
-	(void)about;
-	(void)asker;
 	if (node != NULL)
 		return;
 	a = mk_arena_new();
@@ -309,10 +304,8 @@ static int check(const struct mk_conf_view *v, struct mk_diag *d)
 }
 
 /* The service handles only IQ requests. */
-static enum mk_verdict on_stanza(struct mk_inst *i, struct mk_ev_stanza *ev)
+static enum mk_verdict on_stanza(struct mk_inst *, struct mk_ev_stanza *)
 {
-	(void)i;
-	(void)ev;
 	return MK_NEXT;
 }
 

@@ -11,12 +11,11 @@
 
 #include "frame.h"
 
-static void test_the_masked_examples_are_read(void **state)
+static void test_the_masked_examples_are_read(void **)
 {
 	char text[] = "\x81\x85\x37\xfa\x21\x3d\x7f\x9f\x4d\x51\x58";
 	struct frame f;
 
-	(void)state;
 	assert_int_equal(frame_parse(text, sizeof text - 1, &f), 6);
 	assert_true(f.opcode == FRAME_TEXT && f.is_final && f.length == 5 && !frame_is_control(&f));
 	frame_unmask(&f, text + 6);
@@ -25,11 +24,10 @@ static void test_the_masked_examples_are_read(void **state)
 	assert_true(f.opcode == FRAME_PONG && frame_is_control(&f));
 }
 
-static void test_the_unmasked_examples_are_written(void **state)
+static void test_the_unmasked_examples_are_written(void **)
 {
 	uint8_t h[FRAME_HEADER_MAX];
 
-	(void)state;
 	assert_int_equal(frame_write_header(FRAME_TEXT, 5, h), 2);
 	assert_memory_equal(h, "\x81\x05", 2);
 	assert_int_equal(frame_write_header(FRAME_BINARY, 256, h), 4);
@@ -38,7 +36,7 @@ static void test_the_unmasked_examples_are_written(void **state)
 	assert_memory_equal(h, "\x82\x7f\0\0\0\0\0\x01\0\0", 10);
 }
 
-static void test_protocol_errors(void **state)
+static void test_protocol_errors(void **)
 {
 	static const struct { const char *what; char header[14]; } bad[] = {
 		{ "no mask", "\x81\x05" },
@@ -57,7 +55,6 @@ static void test_protocol_errors(void **state)
 	};
 	struct frame f;
 
-	(void)state;
 	for (size_t k = 0; k < sizeof bad / sizeof *bad; k++)
 		if (frame_parse(bad[k].header, sizeof bad[k].header, &f) != -MK_EINVAL)
 			fail_msg("accepted: %s", bad[k].what);
@@ -107,11 +104,10 @@ static struct frame random_frame(uint64_t *seed)
 }
 
 /* Each header comes back as it was written, and each of its prefixes is incomplete. */
-static void test_random_headers_come_back(void **state)
+static void test_random_headers_come_back(void **)
 {
 	uint64_t seed = 6455;
 
-	(void)state;
 	for (int round = 0; round < 20000; round++) {
 		struct frame sent = random_frame(&seed), got;
 		uint8_t wire[14], own[FRAME_HEADER_MAX];
@@ -130,11 +126,10 @@ static void test_random_headers_come_back(void **state)
 }
 
 /* At any length and alignment, and without touching the bytes around the payload. */
-static void test_random_payloads_are_unmasked(void **state)
+static void test_random_payloads_are_unmasked(void **)
 {
 	uint64_t seed = 7395;
 
-	(void)state;
 	for (int round = 0; round < 2000; round++) {
 		struct frame f = random_frame(&seed);
 		uint8_t plain[320], wire[sizeof plain];

@@ -30,11 +30,10 @@ static bool decode(int flags, int opcode, struct mk_str body, struct cql_reply *
 	return cql_read_reply((struct mk_str){ p, CQL_HEADER + body.n }, arena, out);
 }
 
-static void test_startup_and_login_are_encoded(void **state)
+static void test_startup_and_login_are_encoded(void **)
 {
 	struct mk_buf b = { 0 };
 
-	(void)state;
 	cql_write_startup(&b, 1);
 	is_frame(&b, MK_STR("\4\0\0\1\1\0\0\0\26" "\0\1\0\13CQL_VERSION\0\0053.0.0"));
 	cql_write_login(&b, 0x102, "ann", "pw");
@@ -65,11 +64,10 @@ static void test_values_and_options_are_encoded(void **state)
 	"\0\1b\0\41\0\15\0\40\0\11" "\0\0\0\2" "\0\0\0\10\377\377\377\377\377\377\377\376" "\377\377\377\377" \
 	"\0\0\0\10\0\0\0\0\0\0\1\0" "\0\0\0\0"
 
-static void test_rows_are_decoded_after_warnings(void **state)
+static void test_rows_are_decoded_after_warnings(void **)
 {
 	struct cql_reply r;
 
-	(void)state;
 	assert_true(decode(8, CQL_RESULT, MK_STR("\0\2\0\3one\0\3two" PAGE "ignored"), &r));
 	assert_int_equal(r.stream, 0x102);
 	assert_true(mk_str_eqz(r.warning, "one") && mk_str_eqz(r.paging_state, "more"));
@@ -80,24 +78,22 @@ static void test_rows_are_decoded_after_warnings(void **state)
 	assert_null(cql_cell(&r, 0, 2).p);
 }
 
-static void test_errors_and_prepared_ids_are_decoded(void **state)
+static void test_errors_and_prepared_ids_are_decoded(void **)
 {
 	struct cql_reply r;
 
-	(void)state;
 	assert_true(decode(0, CQL_ERROR, MK_STR("\0\0\20\0\0\4down\0\6"), &r));
 	assert_true(r.error == CQL_UNAVAILABLE && mk_str_eqz(r.message, "down"));
 	assert_true(decode(0, CQL_RESULT, MK_STR("\0\0\0\4\0\2id\0\0\0\0"), &r));
 	assert_true(mk_str_eqz(r.id, "id"));
 }
 
-static void test_malformed_replies_are_refused(void **state)
+static void test_malformed_replies_are_refused(void **)
 {
 	const struct mk_str page = MK_STR(PAGE);
 	char nested[200] = "\0\0\0\2" "\0\0\0\1" "\0\0\0\1" "\0\0\0\0\0\0";
 	struct cql_reply r;
 
-	(void)state;
 	for (size_t n = 0; n < page.n; n++)
 		assert_false(decode(0, CQL_RESULT, (struct mk_str){ page.p, n }, &r));
 	assert_false(decode(1, CQL_RESULT, page, &r));         /* compressed    */
@@ -110,7 +106,7 @@ static void test_malformed_replies_are_refused(void **state)
 	assert_int_equal(cql_frame_size("HTTP/1.1 "), 0);
 }
 
-static void test_errors_with_one_code_are_told_apart(void **state)
+static void test_errors_with_one_code_are_told_apart(void **)
 {
 	static const struct { int32_t code; enum cql_meaning meaning; const char *message; } cases[] = {
 		{ CQL_BAD_CREDENTIALS, CQL_IS_REFUSED, "Provided username a and/or password are incorrect" },
@@ -125,7 +121,6 @@ static void test_errors_with_one_code_are_told_apart(void **state)
 		{ CQL_READ_FAILURE, CQL_IS_UNCERTAIN, NULL },
 	};
 
-	(void)state;
 	for (size_t k = 0; k < sizeof cases / sizeof *cases; k++) {
 		const struct cql_reply r = { .error = cases[k].code, .message = mk_strz(cases[k].message) };
 

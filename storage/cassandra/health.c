@@ -90,23 +90,21 @@ static void check_tables(struct audit *a, struct call *k)
 	}
 }
 
-static const char *try_host(struct mk_backend_db *db, struct remote_hosts *h, const struct remote_conf *conf,
+static const char *try_host(struct mk_backend_db *, struct remote_hosts *h, const struct remote_conf *conf,
 	struct mk_arena *a)
 {
 	struct cql_client *c = cql_client_new(NULL, h, conf);
 	const char *reason = cql_connect(c) < 0 ? mk_arena_strdup(a, cql_failure(c)) : NULL;
 
-	(void)db;
 	cql_client_free(&c);
 	return reason;
 }
 
-static void check_services(struct mk_inst *i, struct mk_check *check, struct mk_store *st)
+static void check_services(struct mk_inst *i, struct mk_check *check, struct mk_store *)
 {
 	struct mk_backend_db *db = mk_inst_data(i);
 	struct mk_backend_conn *c;
 
-	(void)st;
 	if (db == NULL || conn_open(db, &c) < 0)
 		return;
 	struct audit a = { .check = check, .plugin = "cassandra", .host = db->conf->remote.host };

@@ -117,21 +117,19 @@ int connect_here(struct mk_backend_db *db, enum purpose p)
 	return fd;
 }
 
-static void copy_bytes(struct mk_backend_db *db, int from, int to)
+static void copy_bytes(struct mk_backend_db *, int from, int to)
 {
 	char bytes[16384];
 	ssize_t n;
 
-	(void)db;
 	while ((n = recv(from, bytes, sizeof bytes, 0)) > 0 && send(to, bytes, (size_t)n, MSG_NOSIGNAL) == n)
 		;
 }
 
-static void serve_process(struct mk_backend_db *db, int fd, int unused)
+static void serve_process(struct mk_backend_db *db, int fd, int)
 {
 	int purpose = receive_byte(fd), library = purpose > 0 ? connect_library(db, purpose) : -1;
 
-	(void)unused;
 	if (library < 0)
 		return;
 	task_start(db, copy_bytes, fcntl(fd, F_DUPFD_CLOEXEC, 0), fcntl(library, F_DUPFD_CLOEXEC, 0));
@@ -140,9 +138,8 @@ static void serve_process(struct mk_backend_db *db, int fd, int unused)
 	close(library);
 }
 
-static void accept_processes(struct mk_backend_db *db, int listener, int unused)
+static void accept_processes(struct mk_backend_db *db, int listener, int)
 {
-	(void)unused;
 	for (;;) {
 		int fd = accept4(listener, NULL, NULL, SOCK_CLOEXEC);
 

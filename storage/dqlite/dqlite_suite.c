@@ -22,19 +22,17 @@ mk_plugin_entry_fn mk_plugin_entry_dqlite;
 static char in_memory[64];             /* holds the databases of one test; "": not used */
 static char test_folder[200];
 
-static int remove_one(const char *path, const struct stat *s, int flag, struct FTW *f)
+static int remove_one(const char *path, const struct stat *, int, struct FTW *)
 {
-	(void)s, (void)flag, (void)f;
 	return remove(path);
 }
 
 static void remove_databases(void) { nftw(in_memory, remove_one, 16, FTW_DEPTH | FTW_PHYS); }
 
-static void init(int argc, char **argv)
+static void init(int, char **)
 {
 	struct statvfs fs;
 
-	(void)argc, (void)argv;
 	if (statvfs("/dev/shm", &fs) < 0 || (uint64_t)fs.f_bavail * fs.f_frsize < ROOM)
 		return;
 	snprintf(in_memory, sizeof in_memory, "/dev/shm/mk-dqlite-XXXXXX");

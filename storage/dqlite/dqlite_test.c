@@ -41,16 +41,14 @@ static int open_with_limit(int64_t max_size, struct mk_backend_db **out)
 
 static int open_in_folder(struct mk_backend_db **out) { return open_with_limit(1 << 20, out); }
 
-static int setup(void **state)
+static int setup(void **)
 {
-	(void)state;
 	snprintf(folder, sizeof folder, "/tmp/mk-dqlite-XXXXXX");
 	return mkdtemp(folder) == NULL || open_in_folder(&db) < 0 || backend->conn_open(db, &conn) < 0;
 }
 
-static int remove_one(const char *path, const struct stat *s, int flag, struct FTW *f)
+static int remove_one(const char *path, const struct stat *, int, struct FTW *)
 {
-	(void)s, (void)flag, (void)f;
 	return remove(path);
 }
 
@@ -63,20 +61,18 @@ static void close_database(void)
 	db = NULL;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-	(void)state;
 	close_database();
 	return nftw(folder, remove_one, 16, FTW_DEPTH | FTW_PHYS);
 }
 
-static void test_a_failure_behind_rows_is_found(void **state)
+static void test_a_failure_behind_rows_is_found(void **)
 {
 	struct mk_buf b = { 0 };
 	struct wire_reply r;
 	size_t start = wire_begin(&b, (enum wire_request)WIRE_FAILURE);
 
-	(void)state;
 	wire_add_number(&b, 5);
 	wire_add_text(&b, MK_STR("a column"));
 	wire_add_number(&b, 11);
@@ -91,12 +87,11 @@ static void test_a_failure_behind_rows_is_found(void **state)
 
 static _Atomic int writers_left, failures;
 
-static void *add_ones(void *arg)
+static void *add_ones(void *)
 {
 	const struct mk_value key[] = { mk_textz("d"), mk_int(1) };
 	struct mk_backend_conn *c = NULL;
 
-	(void)arg;
 	failures += backend->conn_open(db, &c) < 0;
 	for (int k = 0; k < ADDS && c != NULL; k++)
 		failures += backend->add(c, &table, key, 2, 1, &(int64_t){ 0 }) != MK_STORE_OK;
@@ -107,13 +102,12 @@ static void *add_ones(void *arg)
 }
 
 /* Most cuts fall into a commit, which takes longest. */
-static void test_a_commit_without_an_answer_counts_once(void **state)
+static void test_a_commit_without_an_answer_counts_once(void **)
 {
 	const struct mk_value key[] = { mk_textz("d"), mk_int(1) };
 	pthread_t thread[WRITERS];
 	int64_t sum = 0;
 
-	(void)state;
 	writers_left = WRITERS;
 	for (int k = 0; k < WRITERS; k++)
 		assert_int_equal(pthread_create(&thread[k], NULL, add_ones, NULL), 0);
@@ -138,12 +132,11 @@ static enum mk_store_status store(int64_t id, bool appends)
 	return appends ? backend->append(conn, &w, 1) : backend->write(conn, &w, 1, &(uint32_t){ 0 });
 }
 
-static void test_appends_stop_before_other_writes_and_deletions_make_room(void **state)
+static void test_appends_stop_before_other_writes_and_deletions_make_room(void **)
 {
 	uint64_t bytes, limit, deleted;
 	int64_t id = 0;
 
-	(void)state;
 	while (store(id, true) == MK_STORE_OK)
 		assert_true(++id < 100);
 	assert_int_equal(store(id, true), MK_BACKEND_FULL);
@@ -159,11 +152,10 @@ static void test_appends_stop_before_other_writes_and_deletions_make_room(void *
 }
 
 /* The core has let the write pass, and it has waited for a leader since. */
-static void test_a_write_is_refused_once_the_lease_has_ended(void **state)
+static void test_a_write_is_refused_once_the_lease_has_ended(void **)
 {
 	enum mk_store_status with_lease, late, exempt;
 
-	(void)state;
 	mk_write_needs_lease = true;
 	mk_pause_at(MK_NO_LEASE_NEEDED - 1);
 	with_lease = store(1, false);
@@ -177,12 +169,11 @@ static void test_a_write_is_refused_once_the_lease_has_ended(void **state)
 	assert_int_equal(exempt, MK_STORE_OK);
 }
 
-static void test_a_copy_without_its_member_file_is_not_taken_for_a_new_one(void **state)
+static void test_a_copy_without_its_member_file_is_not_taken_for_a_new_one(void **)
 {
 	struct mk_backend_db *again = NULL;
 	char path[100];
 
-	(void)state;
 	assert_int_equal(open_in_folder(&again), -MK_EINVAL);
 	close_database();
 	snprintf(path, sizeof path, "%s/data/member", folder);
@@ -203,9 +194,8 @@ static uint64_t limit_after_reopening(void)
 	return limit;
 }
 
-static void test_an_older_database_keeps_its_default_limit(void **state)
+static void test_an_older_database_keeps_its_default_limit(void **)
 {
-	(void)state;
 	assert_int_equal(limit_after_reopening(), 256 << 20);
 	assert_int_equal(backend->ping(conn), MK_STORE_OK);
 	link_run_once(&conn->link, "PRAGMA user_version = 0", NULL);
@@ -213,12 +203,11 @@ static void test_an_older_database_keeps_its_default_limit(void **state)
 	assert_int_equal(limit_after_reopening(), 1 << 30);
 }
 
-static void test_a_page_of_large_rows_ends_early(void **state)
+static void test_a_page_of_large_rows_ends_early(void **)
 {
 	struct mk_arena *a = mk_arena_new();
 	struct mk_rows page, all;
 
-	(void)state;
 	limit_after_reopening();
 	for (int64_t id = 0; id < 100; id++)
 		assert_int_equal(store(id, true), MK_STORE_OK);
@@ -233,7 +222,7 @@ static void test_a_page_of_large_rows_ends_early(void **state)
 	mk_arena_free(&a);
 }
 
-static void no_log(const char *line, size_t n) { (void)line, (void)n; }
+static void no_log(const char *, size_t) { }
 
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 

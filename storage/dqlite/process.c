@@ -57,23 +57,21 @@ static void publish_channel(struct mk_backend_db *db, int channel)
 }
 
 /* A task. */
-static void refuse_dials(struct mk_backend_db *db, int channel, int unused)
+static void refuse_dials(struct mk_backend_db *, int channel, int)
 {
 	char text[CHANNEL_TEXT];
 
-	(void)db, (void)unused;
 	for (int reply; channel_receive(channel, text, &reply); )
 		if (reply >= 0)
 			close(reply);
 }
 
 /* A task. There are several, because a member that is down holds one up for seconds. */
-static void serve_dials(struct mk_backend_db *db, int channel, int unused)
+static void serve_dials(struct mk_backend_db *db, int channel, int)
 {
 	char text[CHANNEL_TEXT];
 	struct member m;
 
-	(void)unused;
 	for (int reply; channel_receive(channel, text, &reply); ) {
 		if (reply < 0)
 			continue;

@@ -10,9 +10,8 @@
 #include <poll.h>
 #include <unistd.h>
 
-void turns_serve(struct mk_backend_db *db, int fd, int unused)
+void turns_serve(struct mk_backend_db *db, int fd, int)
 {
-	(void)unused;
 	for (bool is_open = true; is_open && receive_byte(fd) >= 0; ) {
 		pthread_mutex_lock(&db->lock);
 		uint64_t ticket = db->next_ticket++;

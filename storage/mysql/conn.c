@@ -244,12 +244,11 @@ static void switches_read(struct server *s, MYSQL_RES *rows)
 	}
 }
 
-static void server_read(void *arg, unsigned index, struct answer *a)
+static void server_read(void *arg, unsigned, struct answer *a)
 {
 	struct server *s = arg;
 	MYSQL_ROW row;
 
-	(void)index;
 	if (a->rows != NULL && mysql_num_fields(a->rows) == 2) {
 		switches_read(s, a->rows);
 		return;

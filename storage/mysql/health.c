@@ -19,12 +19,11 @@ static const struct audit_setting flush_log = { "innodb_flush_log_at_trx_commit"
 static const struct audit_setting binlog_format = { "binlog_format", "ROW", "STATEMENT",
 	"it refuses Meerkat's writes" };
 
-void settings_compare(void *arg, unsigned index, struct answer *answer)
+void settings_compare(void *arg, unsigned, struct answer *answer)
 {
 	MYSQL_ROW row = answer->rows != NULL ? mysql_fetch_row(answer->rows) : NULL;
 	struct audit *a = arg;
 
-	(void)index;
 	if (row == NULL)
 		return;
 	audit_compare(a, &flush_log, row[FLUSH_LOG]);

@@ -40,11 +40,10 @@ struct served served = { .conf = &conf, .statement_timeout = &conf.statement_tim
 	.end = SIGTERM, .crash = SIGKILL, .restart = server_restart,
 	.away = "the MySQL server can't be reached" };
 
-static int setup(void **state)
+static int setup(void **)
 {
 	static unsigned n;
 
-	(void)state;
 	snprintf(database, sizeof database, "test %u", n++);   /* needs quoting  */
 	conf = server_conf(database);
 	conf.statement_timeout = 30000;
@@ -67,9 +66,8 @@ static const char *run(const char *format)
 
 /* ---- the database as an operator finds it ---------------------------------------- */
 
-static void test_tables_are_plain_tables_for_an_operator(void **state)
+static void test_tables_are_plain_tables_for_an_operator(void **)
 {
-	(void)state;
 	open_or_fail();
 	assert_int_equal(put(1), MK_STORE_OK);
 	assert_string_equal(run("SELECT CONCAT(domain, `user`, id, text) FROM %s.`order`"), "du1text");
@@ -82,11 +80,10 @@ static void test_tables_are_plain_tables_for_an_operator(void **state)
 		LONG "96b4e690d4abd709");
 }
 
-static void test_a_dry_run_makes_nothing(void **state)
+static void test_a_dry_run_makes_nothing(void **)
 {
 	struct mk_diag d = { 0 };
 
-	(void)state;
 	assert_int_equal(open_db(true, &d), 0);
 	assert_non_null(strstr(mk_buf_z(&d.text), "table order: is created"));
 	mk_diag_fini(&d);
@@ -95,11 +92,10 @@ static void test_a_dry_run_makes_nothing(void **state)
 }
 
 /* Whatever was made before the record was written. */
-static void test_an_interrupted_start_is_taken_up(void **state)
+static void test_an_interrupted_start_is_taken_up(void **)
 {
 	struct mk_diag d = { 0 };
 
-	(void)state;
 	open_or_fail();
 	close_db();
 	run("DELETE FROM %s.meerkat_tables WHERE name = 'order'");
@@ -161,17 +157,15 @@ static void expire(int64_t day, bool (*wanted)(void *, struct mk_str))
 	mk_store_job_end(st);
 }
 
-static bool is_d(void *arg, struct mk_str domain)
+static bool is_d(void *, struct mk_str domain)
 {
-	(void)arg;
 	return mk_str_eqz(domain, "d");
 }
 
-static void test_months_are_made_ahead(void **state)
+static void test_months_are_made_ahead(void **)
 {
 	char cuts[256];
 
-	(void)state;
 	open_or_fail();
 	snprintf(cuts, sizeof cuts, "%s", run(CUTS));
 	assert_int_equal(strncmp(cuts, "past,20", 7), 0);
@@ -204,9 +198,8 @@ static void test_months_are_made_ahead(void **state)
 	assert_int_equal(count_of(&timed, "d"), 1);
 }
 
-static void test_old_months_are_dropped_when_all_want_it(void **state)
+static void test_old_months_are_dropped_when_all_want_it(void **)
 {
-	(void)state;
 	open_or_fail();
 	cut_past();
 	for (int day = 0; day < 100; day++) {
@@ -245,9 +238,8 @@ static MYSQL *administrator(const char *format)
 	return h;
 }
 
-static void test_a_month_that_is_in_use_is_dropped_later(void **state)
+static void test_a_month_that_is_in_use_is_dropped_later(void **)
 {
-	(void)state;
 	open_or_fail();
 	cut_past();
 	put_timed("d", 1);
@@ -266,7 +258,7 @@ static void test_a_month_that_is_in_use_is_dropped_later(void **state)
 
 /* ---- values that only this database refuses ----------------------------------------- */
 
-static void test_what_is_too_long_is_invalid_and_stops_nobody(void **state)
+static void test_what_is_too_long_is_invalid_and_stops_nobody(void **)
 {
 	static char text[9 << 20];
 	struct mk_value row[] = { mk_textz("d"), mk_textz("u"), mk_int(1), mk_textz("g"), mk_textz("t"),
@@ -275,7 +267,6 @@ static void test_what_is_too_long_is_invalid_and_stops_nobody(void **state)
 		mk_textz("x"), mk_textz("y") };
 	struct mk_row got;
 
-	(void)state;
 	open_or_fail();
 	/* 16 MB is what the server takes, and each byte has two digits. */
 	assert_int_equal(mk_put(st, &notes, row, MK_ANY), MK_STORE_INVALID);
@@ -301,7 +292,7 @@ static void test_what_is_too_long_is_invalid_and_stops_nobody(void **state)
 	assert_true(is_there(7));
 }
 
-static void test_words_are_found_in_other_alphabets(void **state)
+static void test_words_are_found_in_other_alphabets(void **)
 {
 	static const struct { const char *search; uint32_t n; } t[] = {
 		{ "\xd0\xbf\xd1\x80\xd0\xb8\xd0\xb2\xd0\xb5\xd1\x82", 1 },             /* lower case */
@@ -312,7 +303,6 @@ static void test_words_are_found_in_other_alphabets(void **state)
 	struct mk_value partition[] = { mk_textz("d"), mk_textz("u") };
 	struct mk_rows rows;
 
-	(void)state;
 	open_or_fail();
 	assert_int_equal(mk_put(st, &notes, NOTE("d", 1,
 		"\xe2\x80\x9c\xd0\x9f\xd0\xa0\xd0\x98\xd0\x92\xd0\x95\xd0\xa2\xe2\x80\xa6\n the END"),
@@ -343,7 +333,7 @@ static MYSQL *put_behind_lock(pthread_t *t, struct one_put *x)
 	return h;
 }
 
-static void test_a_statement_ended_by_the_server_was_not_written(void **state)
+static void test_a_statement_ended_by_the_server_was_not_written(void **)
 {
 	/* A connection ends without a word: nobody can know. */
 	static const struct { const char *what; enum mk_store_status s; } how[] = {
@@ -352,7 +342,6 @@ static void test_a_statement_ended_by_the_server_was_not_written(void **state)
 	char sql[80];
 	pthread_t t;
 
-	(void)state;
 	open_or_fail();
 	assert_int_equal(put(5), MK_STORE_OK);
 	run("UPDATE %s.`order` SET _version = 1");
@@ -368,12 +357,11 @@ static void test_a_statement_ended_by_the_server_was_not_written(void **state)
 	heals(5);
 }
 
-static void test_a_lock_is_waited_for_until_the_timeout(void **state)
+static void test_a_lock_is_waited_for_until_the_timeout(void **)
 {
 	struct one_put x = { .id = 5 };
 	pthread_t t;
 
-	(void)state;
 	conf.statement_timeout = 1000;
 	open_or_fail();
 	assert_int_equal(put(5), MK_STORE_OK);
@@ -385,7 +373,7 @@ static void test_a_lock_is_waited_for_until_the_timeout(void **state)
 }
 
 /* More than one text holds: all of it or nothing. */
-static void test_long_batches_are_one_transaction(void **state)
+static void test_long_batches_are_one_transaction(void **)
 {
 	enum { N = 40 };
 	static char text[200000];
@@ -393,7 +381,6 @@ static void test_long_batches_are_one_transaction(void **state)
 	struct mk_write w[N];
 	uint32_t failed = 0;
 
-	(void)state;
 	memset(text, '\'', sizeof text - 1);
 	open_or_fail();
 	for (int i = 0; i < N; i++) {

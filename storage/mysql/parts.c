@@ -65,12 +65,11 @@ void parts_add(struct sql_gen *g)
 struct part { const char *name; int64_t from, to, rows; };
 struct parts { struct mk_arena *arena; struct part *part; uint32_t n; };
 
-static void parts_read(void *arg, unsigned index, struct answer *a)
+static void parts_read(void *arg, unsigned, struct answer *a)
 {
 	struct parts *x = arg;
 	int64_t from = INT64_MIN;
 
-	(void)index;
 	if (a->rows == NULL)
 		return;
 	x->n = (uint32_t)mysql_num_rows(a->rows);

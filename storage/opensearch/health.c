@@ -28,11 +28,10 @@ static void report_error(struct audit *a, const char *advice, const char *findin
 }
 
 /* The core drops findings that repeat. An absent setting has its default, which is safe. */
-static bool check_index(void *audit, const char *name, const struct mk_json *index)
+static bool check_index(void *audit, const char *, const struct mk_json *index)
 {
 	const struct mk_json *values = mk_json_get(index, "settings");
 
-	(void)name;
 	for (const struct audit_setting *s = settings; s < settings + sizeof settings / sizeof *s; s++)
 		audit_compare(audit, s, mk_json_text(mk_json_get(values, s->name), s->needed));
 	if (mk_streq(mk_json_text(mk_json_get(values, "index.blocks.read_only_allow_delete"), ""), "true"))

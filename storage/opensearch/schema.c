@@ -151,9 +151,8 @@ static int migrate(struct schema *s, const struct mk_table *t, const struct mk_j
 	return request(s, "PUT", mk_arena_printf(s->arena, "%s/_mapping", t->name), &body);
 }
 
-static bool take_first(void *arg, const char *name, const struct mk_json *index)
+static bool take_first(void *arg, const char *, const struct mk_json *index)
 {
-	(void)name;
 	*(const struct mk_json **)arg = index;
 	return false;
 }

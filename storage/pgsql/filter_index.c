@@ -28,11 +28,10 @@ enum state { READY = 'r', MISSING = 'm', BROKEN = 'b', BUSY = 'w', UNKNOWN = '?'
 
 struct word { char z[64]; };
 
-static void word_read(void *arg, unsigned index, struct answer *r)
+static void word_read(void *arg, unsigned, struct answer *r)
 {
 	struct word *w = arg;
 
-	(void)index;
 	snprintf(w->z, sizeof w->z, "%s", PQgetvalue(r->res, 0, 0));
 }
 

@@ -28,9 +28,8 @@ bool generation_store(struct mk_backend_conn *c, const struct mk_generation *g)
 	return trip_end(c, END_COMMITS, NULL, NULL) == MK_STORE_OK;
 }
 
-static void read_flag(void *arg, unsigned index, struct answer *r)
+static void read_flag(void *arg, unsigned, struct answer *r)
 {
-	(void)index;
 	*(bool *)arg = PQntuples(r->res) == 1 && mk_streq(PQgetvalue(r->res, 0, 0), "t");
 }
 

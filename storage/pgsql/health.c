@@ -23,11 +23,10 @@ static const struct audit_setting settings[] = {
 		"a power cut can damage the database, unless its file system writes whole pages" },
 };
 
-void settings_compare(void *arg, unsigned index, struct answer *r)
+void settings_compare(void *arg, unsigned, struct answer *r)
 {
 	struct audit *a = arg;
 
-	(void)index;
 	if (!answer_next(r))
 		return;
 	const char *mode = answer_text(r, COMMIT_MODE);

@@ -100,11 +100,10 @@ static void check_services(struct mk_inst *i, struct mk_check *check, struct mk_
 	conn_fini(&c);
 }
 
-static void check_health(struct mk_inst *i, struct mk_check *check, struct mk_store *st)
+static void check_health(struct mk_inst *i, struct mk_check *check, struct mk_store *)
 {
 	const struct mk_backend_db *db = mk_inst_data(i);
 
-	(void)st;
 	if (db != NULL && db->losses.is_refused)
 		mk_check_report(check, MK_CHECK_ERROR, "redis", db->conf->target.host, LOSS_ADVICE,
 			"has lost data, so it counts as down");

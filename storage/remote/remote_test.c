@@ -77,9 +77,8 @@ static struct remote_conf conf;
 static struct remote_hosts *hosts;
 static struct remote_http *http;
 
-static int setup(void **state)
+static int setup(void **)
 {
-	(void)state;
 	arena = mk_arena_new();
 	for (struct server *s = servers; s < servers + 3; s++) {
 		struct sockaddr_in at = { .sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK) };
@@ -97,9 +96,8 @@ static int setup(void **state)
 	return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-	(void)state;
 	remote_http_free(&http);
 	remote_hosts_free(&hosts);
 	for (struct server *s = servers; s < servers + 3; s++) {
@@ -133,11 +131,10 @@ static struct remote_request post(const char *path, bool is_repeatable)
 
 /* ---- tests ------------------------------------------------------------------------------------ */
 
-static void test_many_requests_get_their_own_answers(void **state)
+static void test_many_requests_get_their_own_answers(void **)
 {
 	struct remote_request q[50];
 
-	(void)state;
 	conf.user = "ann";
 	conf.password = "secret";
 	use("01");
@@ -155,18 +152,16 @@ static void test_many_requests_get_their_own_answers(void **state)
 	assert_int_equal(servers[0].requests, 25);
 }
 
-static void test_a_refused_write_goes_to_the_next_host(void **state)
+static void test_a_refused_write_goes_to_the_next_host(void **)
 {
-	(void)state;
 	use("20");
 	for (int k = 0; k < 4; k++)
 		assert_int_equal(post("/", false).status, 200);
 	assert_int_equal(servers[0].requests, 4);
 }
 
-static void test_a_write_that_no_host_took_may_be_retried(void **state)
+static void test_a_write_that_no_host_took_may_be_retried(void **)
 {
-	(void)state;
 	use("2");
 	struct remote_request q = post("/", false);
 	assert_int_equal(q.outcome, REMOTE_NOT_SENT);
@@ -174,9 +169,8 @@ static void test_a_write_that_no_host_took_may_be_retried(void **state)
 	assert_string_not_equal(q.reason, "");
 }
 
-static void test_a_write_without_an_answer_is_not_repeated(void **state)
+static void test_a_write_without_an_answer_is_not_repeated(void **)
 {
-	(void)state;
 	use("01");
 	/* With connections to reuse, libcurl would repeat it. */
 	assert_int_equal(post("/", false).status, 200);
@@ -187,9 +181,8 @@ static void test_a_write_without_an_answer_is_not_repeated(void **state)
 	assert_int_equal(servers[0].requests + servers[1].requests, 3);
 }
 
-static void test_a_repeatable_request_tries_each_host(void **state)
+static void test_a_repeatable_request_tries_each_host(void **)
 {
-	(void)state;
 	use("01");
 	assert_int_equal(post("/busy", true).status, 503);
 	assert_int_equal(servers[0].requests, 1);
@@ -198,21 +191,19 @@ static void test_a_repeatable_request_tries_each_host(void **state)
 	assert_int_equal(post("/", true).status, 200);
 }
 
-static void test_silence_ends_at_the_time_limit(void **state)
+static void test_silence_ends_at_the_time_limit(void **)
 {
-	(void)state;
 	conf.timeout = 100;
 	use("0");
 	assert_int_not_equal(post("/silent", true).outcome, REMOTE_ANSWERED);
 }
 
-static void test_hosts_are_read_from_a_list(void **state)
+static void test_hosts_are_read_from_a_list(void **)
 {
 	static const char *const bad[] = { "a:0", "a:", "a:65536", "a b", "[::1", "::1", ",b", "a/b", "u@a" };
 	const char *cursor = "one, [::1]:7";
 	struct remote_address address;
 
-	(void)state;
 	conf.port = 9;
 	assert_int_equal(remote_address_next(&conf, &cursor, &address), 1);
 	assert_string_equal(address.text, "one:9");
@@ -240,9 +231,8 @@ CURLMcode curl_multi_poll(CURLM *multi_handle, struct curl_waitfd extra_fds[], u
 		: curl_multi_wait(multi_handle, extra_fds, extra_nfds, timeout_ms, ret);
 }
 
-static void test_a_failing_poll_is_not_repeated_at_once(void **state)
+static void test_a_failing_poll_is_not_repeated_at_once(void **)
 {
-	(void)state;
 	conf.timeout = 300;
 	use("0");
 	polls_fail = true;

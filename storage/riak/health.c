@@ -48,14 +48,13 @@ static enum tombstone tombstone_watch(struct mk_backend_conn *c, int64_t timeout
 	return found;
 }
 
-static const char *try_host(struct mk_backend_db *db, struct remote_hosts *h, const struct remote_conf *conf,
+static const char *try_host(struct mk_backend_db *, struct remote_hosts *h, const struct remote_conf *conf,
 	struct mk_arena *a)
 {
 	struct riak_client *c = riak_client_new(NULL, h, conf);
 	struct riak_request ping = { .code = RIAK_PING, .body = MK_STR("") };
 	const char *reason = riak_run(c, &ping, 1, a) != RIAK_OK ? mk_arena_strdup(a, riak_error(c)) : NULL;
 
-	(void)db;
 	riak_client_free(&c);
 	return reason;
 }

@@ -56,11 +56,10 @@ static struct object with_rows_abc(void)
 	return o;
 }
 
-static void test_key_text_sorts_as_the_bytes_do(void **state)
+static void test_key_text_sorts_as_the_bytes_do(void **)
 {
 	const char *previous = "";
 
-	(void)state;
 	for (int n = -1; n < 512; n++) {
 		const unsigned char bytes[] = { (unsigned char)(n / 2), 0 };
 		const struct mk_value key[] = { mk_blob(bytes, n < 0 ? 0 : 1 + n % 2), mk_int(-n) };
@@ -72,11 +71,10 @@ static void test_key_text_sorts_as_the_bytes_do(void **state)
 	}
 }
 
-static void test_siblings_keep_the_changes_of_both_writers(void **state)
+static void test_siblings_keep_the_changes_of_both_writers(void **)
 {
 	struct object x = with_rows_abc(), y = with_rows_abc();
 
-	(void)state;
 	object_delete(&x, (const size_t[]){ 0, 2 }, 2, 2 * HOUR);
 	object_put(&x, &table, ROW(4, "d"), 2 * HOUR);
 	object_put(&y, &table, ROW(2, "B"), 2 * HOUR);
@@ -85,42 +83,38 @@ static void test_siblings_keep_the_changes_of_both_writers(void **state)
 	assert_string_equal(texts_of(merged(&y, &x, 2 * HOUR)), "Bde");
 }
 
-static void test_a_deletion_spares_a_write_that_it_has_not_seen(void **state)
+static void test_a_deletion_spares_a_write_that_it_has_not_seen(void **)
 {
 	struct object x = with_rows_abc(), y = with_rows_abc();
 
-	(void)state;
 	object_put(&y, &table, ROW(1, "A"), 2 * HOUR);
 	object_delete(&x, &(size_t){ 0 }, 1, 3 * HOUR);
 	assert_string_equal(texts_of(merged(&x, &y, 3 * HOUR)), "Abc");
 }
 
-static void test_a_row_outlives_its_deletion_with_a_slow_clock(void **state)
+static void test_a_row_outlives_its_deletion_with_a_slow_clock(void **)
 {
 	struct object x = with_rows_abc(), old = with_rows_abc();
 
-	(void)state;
 	object_delete(&x, &(size_t){ 1 }, 1, HOUR);
 	x = merged(&x, NULL, HOUR);
 	object_put(&x, &table, ROW(2, "B"), 1);
 	assert_string_equal(texts_of(merged(&x, &old, HOUR)), "aBc");
 }
 
-static void test_readers_agree_on_a_tie(void **state)
+static void test_readers_agree_on_a_tie(void **)
 {
 	struct object x = with_rows_abc(), y = with_rows_abc();
 
-	(void)state;
 	object_put(&x, &table, ROW(1, "x"), 2 * HOUR);
 	object_put(&y, &table, ROW(1, "y"), 2 * HOUR);
 	assert_string_equal(texts_of(merged(&x, &y, 2 * HOUR)), texts_of(merged(&y, &x, 2 * HOUR)));
 }
 
-static void test_recorded_deletions_are_bounded(void **state)
+static void test_recorded_deletions_are_bounded(void **)
 {
 	struct object o = merged(NULL, NULL, HOUR);
 
-	(void)state;
 	for (int k = 0; k < 1500; k++) {
 		object_put(&o, &table, ROW(k, ""), HOUR);
 		object_delete(&o, &(size_t){ 0 }, 1, HOUR);
@@ -130,11 +124,10 @@ static void test_recorded_deletions_are_bounded(void **state)
 	assert_int_equal(merged(&o, NULL, 26 * HOUR).n_deletions, 0);
 }
 
-static void test_a_foreign_object_is_refused(void **state)
+static void test_a_foreign_object_is_refused(void **)
 {
 	struct object o = { .arena = arena };
 
-	(void)state;
 	assert_false(object_read(&o, MK_STR("\x0a\x07\x0a\x02hi\x12\x01x")));
 }
 

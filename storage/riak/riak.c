@@ -66,14 +66,13 @@ static int db_open(struct mk_inst *i, const void *conf, const struct mk_table *c
 	return r;
 }
 
-static const char *refuses(const void *conf, const struct mk_table *t)
+static const char *refuses(const void *, const struct mk_table *t)
 {
 	const char *feature = mk_table_feature(t);
 	/* The daemon has a small table of that feature even if no plugin keeps archives. */
 	const bool is_archive = mk_streq(feature, "archive") && !(mk_table_traits(t) & MK_HOME_REGION);
 	struct layout l = layout_of(t);
 
-	(void)conf;
 	/* The last two are appended, so nobody would get an error for a row that does not fit. */
 	if (is_archive || mk_streq(feature, "pubsub") || mk_streq(t->name, "sm_spool") ||
 	    mk_streq(t->name, "marker"))

@@ -82,11 +82,10 @@ static void check_checksums(struct mk_check *check, struct mk_backend_db *db)
 }
 
 /* Checks run only while storage is open. */
-static void health(struct mk_inst *i, struct mk_check *check, struct mk_store *st)
+static void health(struct mk_inst *i, struct mk_check *check, struct mk_store *)
 {
 	struct mk_backend_db *db = mk_inst_data(i);
 
-	(void)st;
 	if (db == NULL)
 		return;
 	if (db->reported_damage != 0)

@@ -26,13 +26,12 @@ struct rows_cursor {
 	uint32_t columns;              /* of the table that they are for        */
 };
 
-static int rows_connect(sqlite3 *h, void *arg, int argc, const char *const *argv,
-	sqlite3_vtab **out, char **error)
+static int rows_connect(sqlite3 *h, void *arg, int, const char *const *,
+	sqlite3_vtab **out, char **)
 {
 	char sql[VALUES_MAX * 5 + 32] = "CREATE TABLE rows (v0";
 	size_t n = strlen(sql);
 
-	(void)argc, (void)argv, (void)error;
 	for (int i = 1; i < VALUES_MAX; i++)
 		n += (size_t)snprintf(sql + n, sizeof sql - n, ", v%d", i);
 	snprintf(sql + n, sizeof sql - n, ")");
@@ -52,17 +51,15 @@ static int rows_disconnect(sqlite3_vtab *t)
 }
 
 /* There is one way to read it: from the first to the last. */
-static int rows_plan(sqlite3_vtab *t, sqlite3_index_info *info)
+static int rows_plan(sqlite3_vtab *, sqlite3_index_info *)
 {
-	(void)t, (void)info;
 	return SQLITE_OK;
 }
 
-static int rows_open(sqlite3_vtab *t, sqlite3_vtab_cursor **out)
+static int rows_open(sqlite3_vtab *, sqlite3_vtab_cursor **out)
 {
 	struct rows_cursor *c = mk_alloc(sizeof *c);
 
-	(void)t;
 	*out = &c->base;
 	return SQLITE_OK;
 }
@@ -73,13 +70,12 @@ static int rows_close(sqlite3_vtab_cursor *c)
 	return SQLITE_OK;
 }
 
-static int rows_first(sqlite3_vtab_cursor *base, int plan, const char *text, int argc,
-	sqlite3_value **argv)
+static int rows_first(sqlite3_vtab_cursor *base, int, const char *, int,
+	sqlite3_value **)
 {
 	struct rows_cursor *c = (struct rows_cursor *)base;
 	const struct mk_backend_conn *conn = ((struct rows_table *)base->pVtab)->conn;
 
-	(void)plan, (void)text, (void)argc, (void)argv;
 	c->at = conn->appended;
 	c->end = conn->appended_end;
 	c->columns = c->at != c->end ? sql_measure(c->at->w->table).columns : 0;

@@ -78,15 +78,13 @@ static void db_close(void)
 	db = NULL;
 }
 
-static int remove_one(const char *path, const struct stat *s, int flag, struct FTW *f)
+static int remove_one(const char *path, const struct stat *, int, struct FTW *)
 {
-	(void)s, (void)flag, (void)f;
 	return remove(path);
 }
 
-static int setup(void **state)
+static int setup(void **)
 {
-	(void)state;
 	/* Hundreds of syncs take no time in memory. */
 	snprintf(folder, sizeof folder, "%s/mk-damage-XXXXXX", access("/dev/shm", W_OK) == 0 ? "/dev/shm" : "/tmp");
 	assert_non_null(mkdtemp(folder));
@@ -96,9 +94,8 @@ static int setup(void **state)
 	return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-	(void)state;
 	db_close();
 	return nftw(folder, remove_one, 16, FTW_DEPTH | FTW_PHYS);
 }
@@ -172,11 +169,10 @@ static void assert_repaired(void)
 	assert_int_equal(rows_of(0), 4);
 }
 
-static void test_any_bit_of_the_header_is_repaired(void **state)
+static void test_any_bit_of_the_header_is_repaired(void **)
 {
 	size_t second, last;
 
-	(void)state;
 	crash(&second, &last);
 	for (size_t bit = 0; bit < (size_t)8 * HEADER; bit++) {
 		restart_with_flip(bit);
@@ -184,12 +180,11 @@ static void test_any_bit_of_the_header_is_repaired(void **state)
 	}
 }
 
-static void test_a_flipped_bit_in_a_frame_loses_no_transaction(void **state)
+static void test_a_flipped_bit_in_a_frame_loses_no_transaction(void **)
 {
 	size_t second, last, repaired = 0, remaining = 0;
 	sqlite3 *h;
 
-	(void)state;
 	/* This turns the checksums of pages off. */
 	assert_int_equal(sqlite3_open(file, &h), SQLITE_OK);
 	assert_int_equal(sqlite3_exec(h, "PRAGMA user_version = 1", NULL, NULL, NULL), SQLITE_OK);
@@ -209,32 +204,29 @@ static void test_a_flipped_bit_in_a_frame_loses_no_transaction(void **state)
 	assert_true(remaining > 0 && repaired > 2 * remaining);
 }
 
-static void test_a_low_bit_is_repaired_in_the_last_frame_too(void **state)
+static void test_a_low_bit_is_repaired_in_the_last_frame_too(void **)
 {
 	size_t second, last;
 
-	(void)state;
 	crash(&second, &last);
 	restart_with_flip(8 * (saved_wal.size - 100) + 9);
 	assert_repaired();
 }
 
-static void test_a_high_bit_is_repaired_by_the_checksum_of_its_page(void **state)
+static void test_a_high_bit_is_repaired_by_the_checksum_of_its_page(void **)
 {
 	size_t second, last;
 
-	(void)state;
 	crash(&second, &last);
 	restart_with_flip(8 * (saved_wal.size - 100) + 31);
 	assert_repaired();
 }
 
 /* The frame of a new page stays valid, and that of an older page tears the transaction. */
-static void test_a_power_cut_that_loses_only_a_trailer_is_no_damage(void **state)
+static void test_a_power_cut_that_loses_only_a_trailer_is_no_damage(void **)
 {
 	size_t begin, whole = 0;
 
-	(void)state;
 	file_read(wal_file, &saved_wal);
 	begin = saved_wal.size;
 	assert_int_equal(append(0), MK_STORE_OK);      /* more than the table's first page holds */
@@ -256,11 +248,10 @@ static void test_a_power_cut_that_loses_only_a_trailer_is_no_damage(void **state
 	assert_true(whole > 0);
 }
 
-static void test_a_torn_last_transaction_is_no_damage(void **state)
+static void test_a_torn_last_transaction_is_no_damage(void **)
 {
 	size_t second, last;
 
-	(void)state;
 	crash(&second, &last);
 	memset(scratch.bytes + last + 1024, 0x5a, 512);
 	restart();
@@ -268,14 +259,13 @@ static void test_a_torn_last_transaction_is_no_damage(void **state)
 	assert_int_equal(rows_of(0), 3);
 }
 
-static void test_a_lost_sector_is_reported_once_and_a_copy_is_kept(void **state)
+static void test_a_lost_sector_is_reported_once_and_a_copy_is_kept(void **)
 {
 	static struct content copy;
 	size_t second, last;
 	char pattern[128];
 	glob_t found;
 
-	(void)state;
 	crash(&second, &last);
 	memset(scratch.bytes + second, 0, 512);
 	restart();
@@ -292,12 +282,11 @@ static void test_a_lost_sector_is_reported_once_and_a_copy_is_kept(void **state)
 	assert_string_equal(logged, "");
 }
 
-static void test_a_log_that_is_in_use_is_left_alone(void **state)
+static void test_a_log_that_is_in_use_is_left_alone(void **)
 {
 	struct mk_backend_db other = { .path = file };
 	size_t second, last;
 
-	(void)state;
 	crash(&second, &last);
 	scratch.bytes[second + 100] ^= 1;
 	file_write(wal_file, &scratch);
@@ -327,12 +316,11 @@ static void damage_a_page(size_t *offset_out)
 	db_open();
 }
 
-static void test_rows_for_a_damaged_page_stop_no_others_and_are_kept(void **state)
+static void test_rows_for_a_damaged_page_stop_no_others_and_are_kept(void **)
 {
 	size_t offset = 0;
 	int unreadable = 0;
 
-	(void)state;
 	damage_a_page(&offset);
 	assert_int_equal(append(ROWS), MK_STORE_OK);
 	assert_non_null(strstr(logged, "the database is damaged"));
@@ -363,13 +351,12 @@ static enum mk_store_status update_run(struct mk_backend_conn *c, struct request
 	return status_of(c, conn_exec(c, ((struct update *)r)->sql));
 }
 
-static void test_a_write_that_meets_damage_does_not_fail_its_transaction(void **state)
+static void test_a_write_that_meets_damage_does_not_fail_its_transaction(void **)
 {
 	struct update good = { .r.run = update_run, .sql = "DELETE FROM notes WHERE domain = 'd' AND user = 30" };
 	struct update bad = { .r.run = update_run, .sql = "DELETE FROM notes WHERE domain = 'd' AND user = 7" };
 	size_t offset = 0;
 
-	(void)state;
 	damage_a_page(&offset);
 	/* As if another thread waited with it. */
 	bad.r.wake = &conn->wake;
@@ -382,7 +369,7 @@ static void test_a_write_that_meets_damage_does_not_fail_its_transaction(void **
 	assert_int_equal(rows_of(30), 0);
 }
 
-static void test_a_write_that_fails_halfway_undoes_only_itself(void **state)
+static void test_a_write_that_fails_halfway_undoes_only_itself(void **)
 {
 	static const char *const sql[] = {
 		"UPDATE notes SET user = user + 1000 WHERE user % 1000 = 1",
@@ -392,7 +379,6 @@ static void test_a_write_that_fails_halfway_undoes_only_itself(void **state)
 	};
 	struct update u[4];
 
-	(void)state;
 	assert_int_equal(append(1), MK_STORE_OK);
 	pthread_mutex_lock(&db->lock);
 	for (int k = 0; k < 4; k++) {

@@ -132,9 +132,8 @@ static int setup(void **state)
 	return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-	(void)state;
 	db_close();
 	unlink(file);
 	snprintf(file, sizeof file, "%s/db-reserve", folder);
@@ -229,11 +228,10 @@ static int flips(void)
 
 /* ---- checksums ----------------------------------------------------------------------- */
 
-static void test_one_bit_is_repaired_and_two_are_not(void **state)
+static void test_one_bit_is_repaired_and_two_are_not(void **)
 {
 	static uint8_t page[65536];
 
-	(void)state;
 	for (size_t size = 1024; size <= sizeof page; size *= 8) {
 		for (size_t k = 0; k < size; k++)
 			page[k] = (uint8_t)(k * k / 7);
@@ -256,9 +254,8 @@ static void test_one_bit_is_repaired_and_two_are_not(void **state)
 	}
 }
 
-static void test_no_flipped_bit_changes_an_answer(void **state)
+static void test_no_flipped_bit_changes_an_answer(void **)
 {
-	(void)state;
 	for (int k = 0; k < flips(); k++) {
 		size_t at = DB_HEADER_BYTES + pick(image_size - DB_HEADER_BYTES);
 
@@ -270,9 +267,8 @@ static void test_no_flipped_bit_changes_an_answer(void **state)
 	assert_true(db->reported_repair != 0 && db->reported_damage == 0);
 }
 
-static void test_no_flipped_bit_of_the_header_turns_checksums_off(void **state)
+static void test_no_flipped_bit_of_the_header_turns_checksums_off(void **)
 {
-	(void)state;
 	for (size_t bit = 0; bit < (size_t)8 * DB_HEADER_BYTES; bit++) {
 		overwrite(bit / 8, &(uint8_t){ image[bit / 8] ^ 1u << bit % 8 }, 1);
 		reconnect();
@@ -282,11 +278,10 @@ static void test_no_flipped_bit_of_the_header_turns_checksums_off(void **state)
 	}
 }
 
-static void test_a_mapped_page_is_verified_and_repaired_in_the_file(void **state)
+static void test_a_mapped_page_is_verified_and_repaired_in_the_file(void **)
 {
 	char byte = '=';
 
-	(void)state;
 	overwrite(place_of(300), &byte, 1);
 	db_close();
 	assert_true(db_open(sizeof image));
@@ -295,17 +290,15 @@ static void test_a_mapped_page_is_verified_and_repaired_in_the_file(void **state
 	assert_int_equal(byte, '<');
 }
 
-static void test_a_page_in_the_wrong_place_is_damage(void **state)
+static void test_a_page_in_the_wrong_place_is_damage(void **)
 {
-	(void)state;
 	overwrite(place_of(302) / PAGE * PAGE, image + place_of(32) / PAGE * PAGE, PAGE);
 	assert_true(scan().reports_damage);
 	assert_int_equal(dump().wrong, 0);
 }
 
-static void test_another_program_may_read_and_checkpoint_but_its_write_ends_checksums(void **state)
+static void test_another_program_may_read_and_checkpoint_but_its_write_ends_checksums(void **)
 {
-	(void)state;
 	assert_int_equal(append(ROWS + 1), MK_STORE_OK);
 	as_another_program("SELECT * FROM twins; PRAGMA wal_checkpoint(TRUNCATE)");
 	assert_whole(scan(), ROWS + 1);
@@ -327,12 +320,11 @@ static void assert_lost_only_rows_of(size_t at, const struct found *f)
 			fail_msg("damage at %zu has cost row %d", at, id);
 }
 
-static void test_any_page_costs_only_its_own_rows(void **state)
+static void test_any_page_costs_only_its_own_rows(void **)
 {
 	uint8_t garbage[PAGE];
 	int interior = 0;
 
-	(void)state;
 	memset(garbage, 0x5a, sizeof garbage);
 	for (size_t at = 0; at < image_size; at += PAGE) {
 		if (is_schema(at))
@@ -349,9 +341,8 @@ static void test_any_page_costs_only_its_own_rows(void **state)
 }
 
 /* A wrong value can't be noticed there, but a missing row is. Half of the bits are in headers and pointers. */
-static void test_a_flipped_bit_without_checksums_loses_no_row_silently(void **state)
+static void test_a_flipped_bit_without_checksums_loses_no_row_silently(void **)
 {
-	(void)state;
 	for (int k = 0; k < flips(); k++) {
 		size_t at = pick(image_size / PAGE) * PAGE + pick(k % 2 == 0 ? PAGE : 16);
 
@@ -367,20 +358,18 @@ static void test_a_flipped_bit_without_checksums_loses_no_row_silently(void **st
 	}
 }
 
-static void test_a_damaged_list_of_tables_prevents_no_backup(void **state)
+static void test_a_damaged_list_of_tables_prevents_no_backup(void **)
 {
 	int64_t page = conn_ask(conn, "SELECT rootpage FROM sqlite_master WHERE name = 'meerkat_tables'");
 
-	(void)state;
 	overwrite((size_t)(page - 1) * PAGE, "damaged", 7);
 	db_close();
 	assert_true(db_open(0) && db->reported_damage != 0);
 	assert_whole(dump(), ROWS);
 }
 
-static void test_a_dump_has_the_wal_up_to_its_snapshot(void **state)
+static void test_a_dump_has_the_wal_up_to_its_snapshot(void **)
 {
-	(void)state;
 	for (int rows = ROWS + 1; rows < ROWS + 9; rows += 2) {
 		assert_int_equal(append(rows - 1), MK_STORE_OK);
 		if (rows % 4 == 1)
@@ -412,9 +401,8 @@ static void break_reads(int64_t from, int64_t bytes, int64_t times)
 	broken.times = times;
 }
 
-static void test_a_failing_disk_is_no_damage(void **state)
+static void test_a_failing_disk_is_no_damage(void **)
 {
-	(void)state;
 	assert_int_equal(backend->snapshot_begin(conn), MK_STORE_OK);
 	break_reads(0, sizeof image, INT64_MAX);
 	assert_int_equal(append(ROWS), MK_STORE_RETRY);
@@ -427,11 +415,10 @@ static void test_a_failing_disk_is_no_damage(void **state)
 	assert_whole(scan(), ROWS + 1);
 }
 
-static void test_rows_that_a_bad_sector_sets_aside_are_saved_and_deleted(void **state)
+static void test_rows_that_a_bad_sector_sets_aside_are_saved_and_deleted(void **)
 {
 	struct mk_value domain = mk_textz("d"), after = mk_int(ROWS);
 
-	(void)state;
 	break_reads((conn_ask(conn, "SELECT rootpage FROM sqlite_master WHERE name = 'notes.n'") - 1) * PAGE, 1,
 		INT64_MAX);
 	assert_int_equal(append(ROWS), MK_STORE_OK);
@@ -446,16 +433,14 @@ static void test_rows_that_a_bad_sector_sets_aside_are_saved_and_deleted(void **
 	assert_whole(scan(), ROWS + 1);
 }
 
-static void no_log(const char *line, size_t n)
+static void no_log(const char *, size_t)
 {
-	(void)line, (void)n;
 }
 
 static char old_file[] = "PRAGMA page_size = 1024; CREATE TABLE other (x)";
 
-static void test_the_writers_cache_follows_a_small_memory_limit(void **state)
+static void test_the_writers_cache_follows_a_small_memory_limit(void **)
 {
-	(void)state;
 	assert_int_equal(conn_ask(&db->writer, "PRAGMA cache_size"), -8192);
 	db_close();
 	mk_memory_set_limits(64 << 20, INT64_MAX);

@@ -88,12 +88,11 @@ static enum mk_store_status shrink(struct mk_backend_conn *c)
 	return unused > 0 ? shorten(c) : truncate_files(c);
 }
 
-enum mk_store_status shrink_step(struct mk_backend_conn *c, struct request *r)
+enum mk_store_status shrink_step(struct mk_backend_conn *c, struct request *)
 {
 	struct mk_backend_db *db = c->db;
 	enum mk_store_status s = shrink(c);
 
-	(void)r;
 	space_refill(db);
 	if (db->aside_retry_at != 0 && mk_now_usec() >= db->aside_retry_at)
 		set_aside_restore(c);

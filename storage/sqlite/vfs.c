@@ -291,7 +291,7 @@ static int shm_map(sqlite3_file *f, int region, int size, int extends, void vola
 
 /* ---- opening ------------------------------------------------------------------------- */
 
-static int file_open(sqlite3_vfs *self, const char *name, sqlite3_file *base, int flags, int *flags_out)
+static int file_open(sqlite3_vfs *, const char *name, sqlite3_file *base, int flags, int *flags_out)
 {
 	static const sqlite3_io_methods methods = {
 		.iVersion = 3, .xClose = file_close, .xRead = file_read, .xWrite = file_write,
@@ -304,7 +304,6 @@ static int file_open(sqlite3_vfs *self, const char *name, sqlite3_file *base, in
 	struct file *f = (struct file *)base;
 	int rc;
 
-	(void)self;
 	if (!(flags & (SQLITE_OPEN_MAIN_DB | SQLITE_OPEN_WAL)))
 		return real_vfs->xOpen(real_vfs, name, base, flags, flags_out);
 	*f = (struct file){ .real = (sqlite3_file *)(f + 1),

@@ -59,9 +59,8 @@ static pid_t spawn(char *const argv[])
 	_exit(127);
 }
 
-static int remove_one(const char *path, const struct stat *s, int flag, struct FTW *f)
+static int remove_one(const char *path, const struct stat *, int, struct FTW *)
 {
-	(void)s, (void)flag, (void)f;
 	return remove(path);
 }
 

@@ -95,9 +95,8 @@ static void init(int argc, char **argv)
 	conf("/tmp");
 }
 
-static const struct mk_plugin *loaded(uint32_t core_abi)
+static const struct mk_plugin *loaded(uint32_t)
 {
-	(void)core_abi;
 	return plugin;
 }
 

@@ -58,9 +58,8 @@ void close_db(void)
 	mk_stores_close();
 }
 
-int teardown(void **state)
+int teardown(void **)
 {
-	(void)state;
 	close_db();
 	return 0;
 }
@@ -135,13 +134,12 @@ void wait_appended(void)
 
 /* ---- nodes that start at the same time --------------------------------------------- */
 
-static void *declare(void *arg)
+static void *declare(void *)
 {
 	struct mk_backend_db *db = NULL;
 	struct mk_diag d = { 0 };
 	intptr_t r = served.backend->db_open(NULL, served.conf, served.tables, false, &d, &db);
 
-	(void)arg;
 	if (r == 0)
 		served.backend->db_close(db);
 	else
@@ -150,12 +148,11 @@ static void *declare(void *arg)
 	return (void *)r;
 }
 
-void test_nodes_that_start_together_migrate_once(void **state)
+void test_nodes_that_start_together_migrate_once(void **)
 {
 	pthread_t t[6];
 	void *r;
 
-	(void)state;
 	for (int i = 0; i < 6; i++)
 		assert_int_equal(pthread_create(&t[i], NULL, declare, NULL), 0);
 	for (int i = 0; i < 6; i++) {
@@ -166,9 +163,8 @@ void test_nodes_that_start_together_migrate_once(void **state)
 
 /* ---- servers that go, stop, refuse -------------------------------------------------- */
 
-void test_a_restart_between_calls_is_not_noticed(void **state)
+void test_a_restart_between_calls_is_not_noticed(void **)
 {
-	(void)state;
 	open_or_fail();
 	assert_int_equal(put(1), MK_STORE_OK);
 	daemon_stop(served.end);
@@ -177,9 +173,8 @@ void test_a_restart_between_calls_is_not_noticed(void **state)
 	assert_true(is_there(1));
 }
 
-void test_a_server_that_is_away_answers_retry_and_heals(void **state)
+void test_a_server_that_is_away_answers_retry_and_heals(void **)
 {
-	(void)state;
 	open_or_fail();
 	assert_int_equal(put(1), MK_STORE_OK);
 	daemon_stop(served.crash);
@@ -195,12 +190,11 @@ void test_a_server_that_is_away_answers_retry_and_heals(void **state)
 		assert_true(is_there(i));
 }
 
-void test_silence_after_a_write_is_uncertain(void **state)
+void test_silence_after_a_write_is_uncertain(void **)
 {
 	struct mk_value partition[] = { mk_textz("d"), mk_textz("u") };
 	uint64_t n;
 
-	(void)state;
 	*served.statement_timeout = 1000;
 	open_or_fail();
 	heals(1);
@@ -236,12 +230,11 @@ static void *crossing(void *arg)
 	return (void *)bad;
 }
 
-void test_deadlocks_are_tried_again(void **state)
+void test_deadlocks_are_tried_again(void **)
 {
 	pthread_t t[2];
 	void *bad[2];
 
-	(void)state;
 	open_or_fail();
 	for (int i = 0; i < 2; i++)
 		assert_int_equal(pthread_create(&t[i], NULL, crossing, i == 0 ? NULL : &t), 0);

@@ -314,12 +314,8 @@ static uint64_t pep_tick(struct bench *b)
 	return m->phase_end;
 }
 
-static void pep_closed(struct bench *b, struct conn *c, bool was_ready, bool is_error)
+static void pep_closed(struct bench *, struct conn *, bool, bool)
 {
-	(void)b;
-	(void)c;
-	(void)was_ready;
-	(void)is_error;
 }
 
 static void pep_stop(struct bench *b)

@@ -240,12 +240,8 @@ static void presence_ready(struct bench *b, struct conn *c)
 	available_send(b, c);
 }
 
-static void presence_closed(struct bench *b, struct conn *c, bool was_ready, bool is_error)
+static void presence_closed(struct bench *, struct conn *, bool, bool)
 {
-	(void)b;
-	(void)c;
-	(void)was_ready;
-	(void)is_error;
 }
 
 static void presence_stop(struct bench *b)

@@ -1,17 +1,15 @@
 /* For test_storage_contract.py: a second source of tokens, which knows "sesame", but only in a job. */
 #include <meerkat/svc/logins.h>
 
-static enum mk_auth_answer known(struct mk_inst *i, struct mk_arena *a, struct mk_str token,
-	struct mk_cmd_asker *out)
+static enum mk_auth_answer known(struct mk_inst *, struct mk_arena *, struct mk_str,
+	struct mk_cmd_asker *)
 {
-	(void)i, (void)a, (void)token, (void)out;
 	return MK_AUTH_ELSEWHERE;
 }
 
-static enum mk_auth_answer check(struct mk_inst *i, struct mk_store *st, struct mk_arena *a,
+static enum mk_auth_answer check(struct mk_inst *, struct mk_store *, struct mk_arena *,
 	struct mk_str token, struct mk_cmd_asker *out)
 {
-	(void)i, (void)st, (void)a;
 	if (!mk_str_eqz(token, "sesame"))
 		return MK_AUTH_UNKNOWN;
 	*out = (struct mk_cmd_asker){ .size = sizeof *out, .is_token = true, .name = "test" };

@@ -19,9 +19,8 @@ static int deeper(volatile char *above)
 	return nowhere == NULL ? deeper(here) + here[0] : 0;
 }
 
-static void in_job(struct mk_inst *i, struct mk_store *st, void *data)
+static void in_job(struct mk_inst *, struct mk_store *, void *)
 {
-	(void)i, (void)st, (void)data;
 	length = strlen(nowhere);
 }
 

@@ -229,11 +229,10 @@ static void on_flush(struct mk_link *l)
 	feed(mk_link_data(l));
 }
 
-static void on_end(struct mk_link *l, bool lost)
+static void on_end(struct mk_link *l, bool)
 {
 	struct client *c = mk_link_data(l);
 
-	(void)lost;
 	shared->ended++;
 	mk_list_remove(&c->node);
 	c->stream = NULL;
@@ -241,15 +240,13 @@ static void on_end(struct mk_link *l, bool lost)
 		client_free(c);
 }
 
-static uint32_t unsent(struct mk_link *l)
+static uint32_t unsent(struct mk_link *)
 {
-	(void)l;
 	return 0;
 }
 
-static void ignore(struct mk_link *l)
+static void ignore(struct mk_link *)
 {
-	(void)l;
 }
 
 static const struct mk_framing framing = { .size = sizeof framing,
@@ -271,11 +268,10 @@ static int pack(struct mk_link *l, struct mk_pack *p)
 	return c->step == ONLINE ? 0 : -MK_EPERM;
 }
 
-static void *unpack(struct mk_inst *i, struct mk_link *l, struct mk_stream *st, struct mk_unpack *u)
+static void *unpack(struct mk_inst *, struct mk_link *, struct mk_stream *st, struct mk_unpack *u)
 {
 	struct client *c = mk_alloc(sizeof *c);
 
-	(void)i, (void)l;
 	c->stream = st;
 	c->step = ONLINE;
 	c->contact = (uint32_t)mk_unpack_int(u, 0, UINT32_MAX);
@@ -417,14 +413,12 @@ static void tick(struct mk_inst *i, void *data)
 
 /* ---- the plugin ---- */
 
-static void on_data(struct mk_link *l, const char *p, size_t n)
+static void on_data(struct mk_link *, const char *, size_t)
 {
-	(void)l, (void)p, (void)n;
 }
 
-static void on_closed(struct mk_link *l, enum mk_link_end why)
+static void on_closed(struct mk_link *l, enum mk_link_end)
 {
-	(void)why;
 	if (here.model == l)
 		here.model = NULL;
 }
@@ -446,9 +440,8 @@ static int worker_start(struct mk_inst *i)
 	return 0;
 }
 
-static void worker_stop(struct mk_inst *i)
+static void worker_stop(struct mk_inst *)
 {
-	(void)i;
 	if (here.schedstat >= 0)
 		close(here.schedstat);
 }

@@ -12,13 +12,12 @@ static const struct mk_table table = { .size = sizeof table, .version = 1, .name
 	.addresses = MK_ADDRESSES({ "other", MK_ADDRESS_ERASED, NULL }) };
 static const struct mk_table *const tables[] = { &table, NULL };
 
-static int add(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+static int add(struct mk_inst *, struct mk_cmd *c, struct mk_store *st)
 {
 	const struct mk_jid *user = mk_cmd_arg_jid(c, "jid");
 	const struct mk_value row[] = { mk_text(mk_jid_domain(user)), mk_text(mk_jid_local(user)),
 		mk_textz(mk_cmd_arg(c, "other")) };
 
-	(void)i;
 	return mk_put(st, &table, row, MK_ANY) == MK_STORE_OK ? 0 : -MK_EIO;
 }
 

@@ -2,16 +2,14 @@
  * by itself. */
 #include <meerkat/svc/adhoc.h>
 
-static enum mk_verdict stanza(struct mk_inst *i, struct mk_ev_stanza *ev)
+static enum mk_verdict stanza(struct mk_inst *, struct mk_ev_stanza *)
 {
-	(void)i, (void)ev;
 	return MK_NEXT;
 }
 
-static int ring(struct mk_inst *i, const struct mk_adhoc *h, struct mk_adhoc_call *c,
-	struct mk_store *st)
+static int ring(struct mk_inst *, const struct mk_adhoc *h, struct mk_adhoc_call *c,
+	struct mk_store *)
 {
-	(void)i, (void)st;
 	h->note(c, MK_ADHOC_INFO, mk_arena_printf(h->arena(c), "Somebody comes to %s.",
 		mk_jid_full(h->from(c))));
 	return 0;

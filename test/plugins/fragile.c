@@ -25,15 +25,13 @@ static enum mk_verdict crash_if(bool condition)
 	return MK_NEXT;
 }
 
-static enum mk_verdict in_job(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_store *st)
+static enum mk_verdict in_job(struct mk_inst *, struct mk_ev_stanza *ev, struct mk_store *)
 {
-	(void)i, (void)st;
 	return crash_if(says(ev, "job"));
 }
 
-static void in_timer(struct mk_inst *i, void *stanza)
+static void in_timer(struct mk_inst *, void *stanza)
 {
-	(void)i;
 	crash_if(stanza != NULL);
 }
 
@@ -43,9 +41,8 @@ static void *in_thread(void *ev)
 	return NULL;
 }
 
-static enum mk_verdict on_in(struct mk_inst *i, struct mk_ev_stanza *ev)
+static enum mk_verdict on_in(struct mk_inst *, struct mk_ev_stanza *ev)
 {
-	(void)i;
 	if (says(ev, "memory"))
 		mk_free(mk_alloc(SIZE_MAX / 4));
 	if (says(ev, "disk"))
@@ -68,9 +65,8 @@ static enum mk_verdict on_deliver(struct mk_inst *i, struct mk_ev_stanza *ev)
 	return says(ev, "job") ? mk_ev_job(ev, in_job) : crash_if(says(ev, "deliver"));
 }
 
-static enum mk_verdict on_out(struct mk_inst *i, struct mk_ev_stanza *ev)
+static enum mk_verdict on_out(struct mk_inst *, struct mk_ev_stanza *ev)
 {
-	(void)i;
 	return crash_if(says(ev, "out"));
 }
 

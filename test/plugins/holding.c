@@ -9,7 +9,7 @@ static struct mk_iq_req *request;
 static struct mk_timer *timer, *exact;
 static _Thread_local bool is_here;
 
-static void never(struct mk_inst *i, void *data) { (void)i, (void)data; }
+static void never(struct mk_inst *, void *) { }
 
 static enum mk_verdict on_hold(struct mk_inst *i, struct mk_iq_req *r)
 {

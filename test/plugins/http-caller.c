@@ -62,22 +62,20 @@ static void describe(struct mk_elem *e, const struct mk_http_client_response *re
 	mk_elem_set_int(e, "retry_after_ms", res->retry_after_ms);
 }
 
-static void answer(struct mk_inst *i, struct mk_iq_req *r, const struct mk_http_client_response *res,
-	void *data)
+static void answer(struct mk_inst *, struct mk_iq_req *r, const struct mk_http_client_response *res,
+	void *)
 {
 	struct mk_elem *e = mk_elem_new(mk_iq_arena(r), "response", NS);
 
-	(void)i, (void)data;
 	describe(e, res);
 	mk_iq_result(r, e);
 }
 
-static void again(struct mk_inst *i, struct mk_iq_req *r, const struct mk_http_client_response *res,
+static void again(struct mk_inst *i, struct mk_iq_req *r, const struct mk_http_client_response *,
 	void *data)
 {
 	const struct mk_http_client_request q = request_of(r);
 
-	(void)res;
 	mk_http_client_send_iq(i, r, &q, answer, data);
 }
 
@@ -89,12 +87,11 @@ static int in_job(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 	return 0;
 }
 
-static void notify(struct mk_inst *i, const struct mk_http_client_response *res, void *data)
+static void notify(struct mk_inst *, const struct mk_http_client_response *res, void *data)
 {
 	struct mk_jid *to = data;
 	struct mk_stanza *s = mk_stanza_new(MK_MESSAGE, "headline", to, to);
 
-	(void)i;
 	describe(mk_elem_add(mk_stanza_root(s), "response", NS), res);
 	mk_send(&s);
 	mk_jid_unref(&to);

@@ -32,13 +32,12 @@ static void note(const char *what, struct mk_str s)
 	pthread_mutex_unlock(&notes.lock);
 }
 
-static void on_say(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void on_say(struct mk_inst *, const struct mk_cluster_msg *m, struct mk_entity *e,
 	struct mk_cluster_question *q)
 {
 	char name[MK_CLUSTER_NAME], text[1024];
 	int n;
 
-	(void)i;
 	mk_cluster_name(m->node, name);
 	n = snprintf(text, sizeof text, "%.*s from %s about %s, %s", (int)m->bytes.n, m->bytes.p, name,
 		m->about != NULL ? mk_jid_full(m->about) : "nobody", e != NULL ? "open" : "not open");
@@ -46,10 +45,9 @@ static void on_say(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_
 		mk_cluster_answer(&q, 0, (struct mk_str){ text, (size_t)n });
 }
 
-static void on_late(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void on_late(struct mk_inst *, const struct mk_cluster_msg *m, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
-	(void)i, (void)e;
 	note("late:", m->bytes);
 	pthread_mutex_lock(&notes.lock);
 	if (late.n < sizeof late.q / sizeof late.q[0])
@@ -59,93 +57,83 @@ static void on_late(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk
 	pthread_mutex_unlock(&notes.lock);
 }
 
-static void stop(struct mk_inst *i)
+static void stop(struct mk_inst *)
 {
-	(void)i;
 	while (late.n > 0)
 		mk_cluster_answer(&late.q[--late.n], 0, MK_STR_NONE);
 }
 
-static void on_note(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void on_note(struct mk_inst *, const struct mk_cluster_msg *m, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
-	(void)i, (void)e;
 	note("told:", m->bytes);
 	if (q != NULL)
 		mk_cluster_answer(&q, 0, MK_STR_NONE);
 }
 
-static void on_stall(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
-	struct mk_cluster_question *q)
+static void on_stall(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *,
+	struct mk_cluster_question *)
 {
 	const struct timespec t = { 0, 2000000 };
 	char *gate = mk_strndup(m->bytes.p, m->bytes.n);
 
-	(void)e, (void)q;
 	mk_log(i, MK_NOTICE, "the worker stalls", "gate=%s", gate);
 	for (int k = 0; k < 60000 && access(gate, F_OK) != 0; k++)
 		nanosleep(&t, NULL);
 	mk_free(gate);
 }
 
-static void on_dropped(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
-	struct mk_cluster_question *q)
+static void on_dropped(struct mk_inst *, const struct mk_cluster_msg *, struct mk_entity *,
+	struct mk_cluster_question *)
 {
-	(void)i, (void)m, (void)e, (void)q;
 	mk_reconcile_raise(MK_RECONCILE_DROPPED, mk_wall_ms());
 }
 
-static void on_notes(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void on_notes(struct mk_inst *, const struct mk_cluster_msg *, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
-	(void)i, (void)m, (void)e;
 	pthread_mutex_lock(&notes.lock);
 	mk_cluster_answer(&q, 0, (struct mk_str){ notes.text, notes.n });
 	pthread_mutex_unlock(&notes.lock);
 }
 
-static void on_ticks(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void on_ticks(struct mk_inst *, const struct mk_cluster_msg *, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
 	char text[16];
 
-	(void)i, (void)m, (void)e;
 	pthread_mutex_lock(&notes.lock);
 	int n = snprintf(text, sizeof text, "%d", notes.ticks);
 	pthread_mutex_unlock(&notes.lock);
 	mk_cluster_answer(&q, 0, (struct mk_str){ text, (size_t)n });
 }
 
-static void tick(struct mk_inst *i, struct mk_store *st)
+static void tick(struct mk_inst *, struct mk_store *)
 {
-	(void)i, (void)st;
 	pthread_mutex_lock(&notes.lock);
 	notes.ticks++;
 	pthread_mutex_unlock(&notes.lock);
 }
 
-static void drop(struct mk_inst *i, struct mk_str key)
+static void drop(struct mk_inst *, struct mk_str key)
 {
-	(void)i;
 	note("drop:", key);
 }
 
-static void on_event(struct mk_inst *i, enum mk_cluster_event what, int node)
+static void on_event(struct mk_inst *, enum mk_cluster_event what, int node)
 {
 	char name[MK_CLUSTER_NAME];
 
-	(void)i;
 	mk_cluster_name(node, name);
 	if (what != MK_CLUSTER_MOVED && mk_worker_here() == 0)
 		note(what == MK_CLUSTER_UP ? "up:" : what == MK_CLUSTER_MISSED ? "missed:" : "lost:",
 			mk_strz(name));
 }
 
-static enum mk_verdict on_message(struct mk_inst *i, struct mk_ev_stanza *ev)
+static enum mk_verdict on_message(struct mk_inst *, struct mk_ev_stanza *ev)
 {
 	struct mk_str body = mk_elem_child_text(mk_stanza_elem(ev->stanza), "body", NULL);
 
-	(void)i;
 	if (body.n != 0)
 		note("came:", body);
 	return MK_NEXT;
@@ -153,12 +141,11 @@ static enum mk_verdict on_message(struct mk_inst *i, struct mk_ev_stanza *ev)
 
 /* ---- asking ----------------------------------------------------------------------- */
 
-static void answered(struct mk_inst *i, const struct mk_cluster_reply *replies, size_t n, void *data)
+static void answered(struct mk_inst *, const struct mk_cluster_reply *replies, size_t n, void *data)
 {
 	struct mk_iq_req *r = data;
 	struct mk_elem *all = mk_elem_new(mk_iq_arena(r), "ask", "urn:test:nodes");
 
-	(void)i;
 	for (size_t k = 0; k < n; k++) {
 		struct mk_elem *e = mk_elem_add(all, "reply", NULL);
 		char name[MK_CLUSTER_NAME];
@@ -199,19 +186,17 @@ static int node_of(const char *name)
 
 struct errand { struct mk_iq_req *request; struct mk_stanza *message; };
 
-static void send_it(struct mk_inst *i, struct mk_store *st, void *data)
+static void send_it(struct mk_inst *, struct mk_store *, void *data)
 {
 	struct errand *x = data;
 
-	(void)i, (void)st;
 	mk_send(&x->message);
 }
 
-static void has_sent(struct mk_inst *i, void *data)
+static void has_sent(struct mk_inst *, void *data)
 {
 	struct errand *x = data;
 
-	(void)i;
 	mk_iq_result(x->request, NULL);
 	mk_free(x);
 }
@@ -259,10 +244,9 @@ static void flood(struct mk_inst *i, struct mk_iq_req *r, const struct mk_cluste
 	mk_cluster_ask(i, &x, 60000, answered, r);
 }
 
-static void on_nothing(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void on_nothing(struct mk_inst *, const struct mk_cluster_msg *, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
-	(void)i, (void)m, (void)e;
 	if (q != NULL)
 		mk_cluster_answer(&q, 0, MK_STR_NONE);
 }

@@ -41,19 +41,17 @@ static const char *or_dash(const char *text) { return text != NULL ? text : "-";
 
 /* ---- filters ---------------------------------------------------------------------------- */
 
-static void wait_at_gate(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_store *st, void *hook)
+static void wait_at_gate(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_store *, void *hook)
 {
 	const struct settings *c = mk_inst_conf(i);
 
-	(void)st;
 	record(i, "job\t%s\t%s\n", (const char *)hook, mk_jid_full(ev->from));
 	for (int k = 0; k < GATE_STEPS && access(c->gate, F_OK) == 0; k++)
 		usleep(5000);
 }
 
-static enum mk_verdict mark(struct mk_inst *i, struct mk_ev_stanza *ev, void *hook)
+static enum mk_verdict mark(struct mk_inst *, struct mk_ev_stanza *ev, void *hook)
 {
-	(void)i;
 	mk_elem_set(mk_ev_add(ev, "seen", NS), "by", hook);
 	return MK_NEXT;
 }
@@ -108,9 +106,8 @@ static enum mk_verdict on_s2s_out(struct mk_inst *i, struct mk_ev_stanza *ev)
 }
 
 /* A stored handler, behind the inline one. */
-static enum mk_verdict known_recipient(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_store *st)
+static enum mk_verdict known_recipient(struct mk_inst *, struct mk_ev_stanza *ev, struct mk_store *st)
 {
-	(void)i;
 	return mk_account_exists(st, ev->to) == MK_AUTH_UNKNOWN
 		? mk_ev_refuse(ev, MK_ERR_ITEM_NOT_FOUND, "no such account") : MK_NEXT;
 }
@@ -145,13 +142,12 @@ static void record_room(struct mk_inst *i, const struct mk_ev_room *ev)
 /* ---- rooms of its own ------------------------------------------------------------------- */
 
 /* Presence enters and leaves. A message goes back to its sender as if it came from another server. */
-static enum mk_verdict own_stanza(struct mk_inst *i, struct mk_ev_stanza *ev)
+static enum mk_verdict own_stanza(struct mk_inst *, struct mk_ev_stanza *ev)
 {
 	struct mk_ev_room room = { .size = sizeof room, .room = ev->to, .user = ev->from };
 	struct mk_stanza *s;
 	struct mk_jid *remote;
 
-	(void)i;
 	if (mk_stanza_kind(ev->stanza) == MK_PRESENCE && mk_stanza_type(ev->stanza) == MK_TYPE_NONE) {
 		mk_raise_room_entered(&room);
 	} else if (mk_stanza_type(ev->stanza) == MK_TYPE_UNAVAILABLE) {

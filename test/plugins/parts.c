@@ -15,9 +15,8 @@ static bool add_row(struct mk_inst *giver, const void *fns, void *cmd)
 	return true;
 }
 
-static int run(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+static int run(struct mk_inst *, struct mk_cmd *c, struct mk_store *)
 {
-	(void)i, (void)st;
 	mk_service_each_stored(mk_strz(mk_cmd_arg(c, "domain")), "portable", 1, add_row, c);
 	return 0;
 }

@@ -3,9 +3,8 @@
 
 #include <meerkat/svc/http.h>
 
-static void begin(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r)
+static void begin(struct mk_inst *, const struct mk_http *h, struct mk_http_req *r)
 {
-	(void)i;
 	h->set(r, "Content-Type", "application/octet-stream");
 	h->begin(r, -1);
 }
@@ -18,34 +17,30 @@ static void gone(struct mk_inst *i, const struct mk_http *h, struct mk_http_req 
 
 /* ---- /pieces/echo: what comes goes back at once, as fast as the client takes it ---------- */
 
-static void echo(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r,
+static void echo(struct mk_inst *, const struct mk_http *h, struct mk_http_req *r,
 	struct mk_str piece)
 {
-	(void)i;
 	if (piece.n == 0)
 		h->answer(r);
 	else if (!h->send(r, piece))
 		h->hold(r, true);
 }
-static void go_on(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r)
+static void go_on(struct mk_inst *, const struct mk_http *h, struct mk_http_req *r)
 {
-	(void)i;
 	h->hold(r, false);
 }
 static const struct mk_http_stream echoes = { sizeof echoes, echo, go_on, gone };
 
 /* ---- /pieces/count: how many bytes came; "stop" in front refuses the rest ---------------- */
 
-static void no_begin(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r)
+static void no_begin(struct mk_inst *, const struct mk_http *, struct mk_http_req *)
 {
-	(void)i, (void)h, (void)r;
 }
-static void count(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r,
+static void count(struct mk_inst *, const struct mk_http *h, struct mk_http_req *r,
 	struct mk_str piece)
 {
 	size_t *n = (size_t *)h->own(r);
 
-	(void)i;
 	if (*n == 0 && piece.n >= 4 && memcmp(piece.p, "stop", 4) == 0) {
 		h->status(r, 403);
 		h->answer(r);
@@ -61,12 +56,11 @@ static const struct mk_http_stream counts = { sizeof counts, count, NULL, gone }
 
 /* ---- /pieces/much?N: N bytes, of known length ---------------------------------------------- */
 
-static void more(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r)
+static void more(struct mk_inst *, const struct mk_http *h, struct mk_http_req *r)
 {
 	static const char zeros[16384];
 	int64_t *left = (int64_t *)h->own(r);
 
-	(void)i;
 	while (*left > 0) {
 		struct mk_str piece = { zeros, *left < (int64_t)sizeof zeros ? (size_t)*left : sizeof zeros };
 		*left -= (int64_t)piece.n;

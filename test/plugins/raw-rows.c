@@ -53,13 +53,12 @@ static void keep_given(const struct mk_json *list)
 	keep(v);
 }
 
-static int run_choose(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+static int run_choose(struct mk_inst *, struct mk_cmd *c, struct mk_store *st)
 {
 	const char *text = mk_cmd_arg(c, "rows");
 	struct mk_json *given = NULL;
 	struct mk_rows stored = { 0 };
 
-	(void)i;
 	for (size_t k = 0; (table = tables[k]) != NULL && !mk_streq(table->name, mk_cmd_arg(c, "table")); k++)
 		;
 	if (table == NULL || (text != NULL ? mk_json_read(mk_strz(text), NULL, &given) < 0
@@ -98,12 +97,11 @@ static int run_write(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	return s <= MK_STORE_NOTFOUND ? 0 : -MK_EIO;
 }
 
-static int run_record(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+static int run_record(struct mk_inst *, struct mk_cmd *c, struct mk_store *st)
 {
 	struct mk_account_record record = { .size = sizeof record };
 	int r = mk_account_record(st, mk_cmd_arg_jid(c, "jid"), &record);
 
-	(void)i;
 	mk_cmd_int(c, "generation", record.generation);
 	mk_cmd_int(c, "rank", record.rank);
 	return r;

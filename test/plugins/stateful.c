@@ -12,28 +12,25 @@
 static uint32_t plain_slot, room_slot, busy_slot;
 static _Atomic int refusals, failed_starts, unpack_result;
 
-static int pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_session *s,
+static int pack(struct mk_inst *, const struct mk_entity *, const struct mk_session *,
 	const void *data, struct mk_pack *p)
 {
-	(void)i, (void)e, (void)s;
 	mk_pack_stanza(p, *(struct mk_stanza *const *)data);
 	return refusals-- > 0 ? -MK_EAGAIN : 0;
 }
 
-static int unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *s, void *data,
-	struct mk_unpack *u, uint32_t version)
+static int unpack(struct mk_inst *, struct mk_entity *, struct mk_session *, void *,
+	struct mk_unpack *, uint32_t)
 {
-	(void)i, (void)e, (void)s, (void)data, (void)u, (void)version;
 	return unpack_result;
 }
 
 static void fini(void *held) { mk_stanza_unref(held); }
 
-static enum mk_verdict on_out(struct mk_inst *i, struct mk_ev_stanza *ev)
+static enum mk_verdict on_out(struct mk_inst *, struct mk_ev_stanza *ev)
 {
 	struct mk_stanza **held = mk_session_slot_peek(ev->session, busy_slot);
 
-	(void)i;
 	if (unpack_result == 0 || held == NULL || *held != NULL)
 		return MK_NEXT;
 	mk_stanza_keep(ev->stanza);
@@ -56,13 +53,12 @@ static int load(struct mk_module *m)
 	return r < 0 ? r : mk_slot_register(m, &busy, &busy_slot);
 }
 
-static enum mk_verdict on_iq(struct mk_inst *i, struct mk_iq_req *r)
+static enum mk_verdict on_iq(struct mk_inst *, struct mk_iq_req *r)
 {
 	const char *what = mk_elem_attr(mk_iq_payload(r), "what");
 	struct mk_session *s = mk_iq_session(r);
 	bool had_slot = mk_session_slot_peek(s, busy_slot) != NULL;
 
-	(void)i;
 	if (mk_streq(what, "plain")) {
 		mk_session_slot(s, plain_slot);
 	} else if (mk_streq(what, "room")) {

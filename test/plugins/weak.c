@@ -240,16 +240,14 @@ static enum mk_store_status op_ping(struct mk_backend_conn *c)
 	return is_set("away") ? MK_STORE_RETRY : base->ping(c);
 }
 
-static const char *refuses(const void *conf, const struct mk_table *t)
+static const char *refuses(const void *, const struct mk_table *t)
 {
-	(void)conf;
 	return is_serial && strcmp(t->name, "domain") == 0 ? "it keeps no domains"
 		: NULL;
 }
 
-static void usage(struct mk_backend_db *db, uint64_t *bytes_out, uint64_t *limit_out)
+static void usage(struct mk_backend_db *, uint64_t *bytes_out, uint64_t *limit_out)
 {
-	(void)db;
 	*bytes_out = is_set("full") ? LIMIT : 1;
 	*limit_out = LIMIT;
 }

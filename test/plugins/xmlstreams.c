@@ -125,14 +125,13 @@ static struct mk_xmlstream *carry(struct mk_inst *i, struct mk_link *l, bool has
 	return mk_xmlstream_over(i, l, "jabber:server", &stream_ops, s);
 }
 
-static void connect_now(struct mk_inst *i, void *data)
+static void connect_now(struct mk_inst *i, void *)
 {
 	const struct conf *c = mk_inst_conf(i);
 	const struct mk_link_to to = { .size = sizeof to, .address = "127.0.0.1",
 		.port = (uint16_t)c->port, .tls = c->is_direct ? mk_inst_data(i) : NULL, .name = c->name };
 	struct mk_link *l;
 
-	(void)data;
 	if (mk_link_connect(i, &to, NULL, NULL, &l) == 0)
 		open_stream(carry(i, l, true), c->name, NULL);
 }

@@ -58,9 +58,8 @@ static long get_time(time_t *out)
 }
 
 /* glibc 2.41 does not fall back to the system call once it has chosen the vDSO. */
-static long get_random_bytes(void *out, size_t n, unsigned flags, void *state, size_t state_size)
+static long get_random_bytes(void *out, size_t n, unsigned flags, void *, size_t state_size)
 {
-	(void)state;
 	if (state_size == SIZE_MAX)    /* a request for the parameters of the state */
 		return -ENOSYS;
 	return host_call(&(struct call){ .nr = SYS_getrandom, .a = { (long)out, (long)n, flags } });

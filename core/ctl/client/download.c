@@ -150,9 +150,8 @@ const char *download(const char *url, int fd, size_t max_bytes)
 
 #else
 
-const char *download(const char *url, int fd, size_t max_bytes)
+const char *download(const char *, int, size_t)
 {
-	(void)url, (void)fd, (void)max_bytes;
 	return "this program was built without libcurl";
 }
 

@@ -182,16 +182,14 @@ json_t *remote_ask(const char *command, const json_t *args, const char **why)
 bool remote_is_open(void) { return false; }
 void remote_close(void) { }
 
-bool remote_open(const char *url, const char *token_file, const char *ca)
+bool remote_open(const char *, const char *, const char *)
 {
-	(void)url, (void)token_file, (void)ca;
 	fputs("meerkatctl: this program was built without libcurl, which --host needs\n", stderr);
 	return false;
 }
 
-json_t *remote_ask(const char *command, const json_t *args, const char **why)
+json_t *remote_ask(const char *, const json_t *, const char **why)
 {
-	(void)command, (void)args;
 	*why = "it can't be asked";
 	return NULL;
 }

@@ -48,9 +48,8 @@ static void leave(void)
 	tcsetattr(STDIN_FILENO, TCSANOW, &before);
 }
 
-static void on_signal(int number)
+static void on_signal(int)
 {
-	(void)number;
 	leave();
 	_exit(0);
 }

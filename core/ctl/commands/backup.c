@@ -58,9 +58,8 @@ struct backup_job {
 	size_t n;
 };
 
-static bool go_on(void *job, uint64_t rows)
+static bool go_on(void *job, uint64_t)
 {
-	(void)rows;
 	return mk_cmd_goes_on(((struct backup_job *)job)->cmd);
 }
 
@@ -336,11 +335,10 @@ static int may_restore(struct mk_cmd *c, struct mk_store *st, int fd, struct mk_
 }
 
 /* Whether the server would start again. A restore of files brings its own settings. */
-static int check_settings(struct mk_cmd *c, struct mk_diag *d)
+static int check_settings(struct mk_cmd *, struct mk_diag *d)
 {
 	struct mk_buf draft = { 0 };
 
-	(void)c;
 	mk_buf_printf(&draft, "%s." MK_BACKUP_PLAN MK_PLAN_DRAFT, mk_server->config()->path);
 	bool is_restoring = access(mk_buf_z(&draft), F_OK) == 0;
 	mk_buf_free(&draft);

@@ -24,9 +24,8 @@ static void one_cert(void *arg, const struct mk_tls_listed *cert)
 	mk_cmd_str(c, "names", mk_buf_z(&names));
 	mk_buf_free(&names);
 }
-static int do_list(struct mk_cmd *c, struct mk_diag *d)
+static int do_list(struct mk_cmd *c, struct mk_diag *)
 {
-	(void)d;
 	if (mk_server->tls() != NULL)
 		mk_tls_store_list(mk_server->tls(), one_cert, c);
 	return 0;

@@ -9,9 +9,8 @@
 #include "net/descriptors.h"
 #include "base/ban.h"
 
-static void count_worker(struct mk_worker *w, void *counts)
+static void count_worker(struct mk_worker *, void *counts)
 {
-	(void)w;
 	mk_consumers_count(counts);
 }
 

@@ -341,9 +341,8 @@ static int refresh_all(struct mk_cmd *c, struct mk_store *st)
 	return load_certificates(c, r < 0 ? r : refresh_paths(c, st));
 }
 
-static int load(struct mk_inst *i, struct mk_store *st, const char *domain)
+static int load(struct mk_inst *, struct mk_store *st, const char *domain)
 {
-	(void)i;
 	pthread_mutex_lock(&domain_lock);
 	int r = *domain != '\0' ? refresh(NULL, st, mk_strz(domain), do_domain_refresh)
 		: refresh_all(NULL, st);
@@ -940,9 +939,8 @@ COMMAND(domain_count, "domain count", "GET /domains/count", "Counts the domains.
 	return 0;
 }
 
-static int do_domain_types(struct mk_cmd *c, struct mk_diag *d)
+static int do_domain_types(struct mk_cmd *c, struct mk_diag *)
 {
-	(void)d;
 	MK_LIST_EACH(n, &mk_host_types) {
 		const struct mk_host_type *t = MK_CONTAINER(n, struct mk_host_type, node);
 		struct mk_buf plugins = { 0 }, sources = { 0 };

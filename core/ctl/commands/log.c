@@ -87,9 +87,8 @@ COMMAND(log_show, "log show", "GET /log",
 	return 0;
 }
 
-static void reopen_main(void *arg)
+static void reopen_main(void *)
 {
-	(void)arg;
 	mk_server->reopen_log();
 }
 COMMAND(log_reopen, "log reopen", "POST /log/reopen", "Opens the log file again after a rotation.", NULL)

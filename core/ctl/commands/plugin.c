@@ -37,11 +37,10 @@ static int do_reload(struct mk_cmd *c, struct mk_diag *d)
 {
 	return changed(c, d, mk_server->plugin_reload(mk_cmd_arg(c, "name"), d));
 }
-static int do_list(struct mk_cmd *c, struct mk_diag *d)
+static int do_list(struct mk_cmd *c, struct mk_diag *)
 {
 	static const char *const states[] = { "starting", "running", "stopping", "stopped" };
 
-	(void)d;
 	MK_LIST_EACH(n, &mk_modules) {
 		struct mk_module *m = MK_CONTAINER(n, struct mk_module, node);
 		bool any = false;
@@ -265,9 +264,8 @@ static void one_workaround(void *arg, const struct mk_workaround *w, size_t inde
 	mk_buf_free(&types);
 }
 
-static int do_workarounds(struct mk_cmd *c, struct mk_diag *d)
+static int do_workarounds(struct mk_cmd *c, struct mk_diag *)
 {
-	(void)d;
 	mk_workarounds_each(one_workaround, c);
 	return 0;
 }

@@ -47,12 +47,11 @@ COMMAND(status, "status", "GET /status", "Tells whether the server runs, since w
 }
 
 struct backends { int64_t n, healthy; };
-static void count_backend(void *arg, const char *name, const char *plugin, bool healthy,
-	unsigned queued, unsigned threads)
+static void count_backend(void *arg, const char *, const char *, bool healthy,
+	unsigned, unsigned)
 {
 	struct backends *b = arg;
 
-	(void)name, (void)plugin, (void)queued, (void)threads;
 	b->n++;
 	b->healthy += healthy;
 }

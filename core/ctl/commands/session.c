@@ -109,9 +109,8 @@ static bool list_one(struct mk_session *s, void *arg)
 	return true;
 }
 
-static void list_worker(struct mk_worker *w, void *arg)
+static void list_worker(struct mk_worker *, void *arg)
 {
-	(void)w;
 	visit(arg, mk_call_cursor(), list_one);
 }
 
@@ -125,9 +124,8 @@ static bool kick_one(struct mk_session *s, void *arg)
 	}
 	return true;
 }
-static void kick_worker(struct mk_worker *w, void *arg)
+static void kick_worker(struct mk_worker *, void *arg)
 {
-	(void)w;
 	visit(arg, mk_call_cursor(), kick_one);
 }
 int64_t mk_kick(struct mk_cmd *c, struct mk_store *st, const struct mk_jid *jid, const char *why)
@@ -179,11 +177,10 @@ static void look_list(struct mk_cmd *c, uint32_t *cursor)
 		*cursor = 0;
 }
 
-static void look_worker(struct mk_worker *w, void *arg)
+static void look_worker(struct mk_worker *, void *arg)
 {
 	struct mk_cmd *c = arg;
 
-	(void)w;
 	if (c->err == 0)
 		look_list(c, mk_call_cursor());
 }
@@ -215,9 +212,8 @@ static bool count_one(struct mk_session *s, void *arg)
 	l->n += l->counts_accounts ? is_first_wanted(l, s) : wanted(l, s);
 	return true;
 }
-static void count_worker(struct mk_worker *w, void *arg)
+static void count_worker(struct mk_worker *, void *arg)
 {
-	(void)w;
 	visit(arg, mk_call_cursor(), count_one);
 }
 

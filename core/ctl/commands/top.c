@@ -42,12 +42,11 @@ static const char *const kinds[] = { "user", "room", "domain", "plugin" };
 
 struct key { enum mk_busy_kind kind; struct mk_str name; };
 
-static bool row_eq(const struct mk_map_node *n, const void *key, size_t key_n)
+static bool row_eq(const struct mk_map_node *n, const void *key, size_t)
 {
 	const struct row *r = MK_CONTAINER(n, struct row, node);
 	const struct key *k = key;
 
-	(void)key_n;
 	return r->kind == k->kind && mk_str_eqz(k->name, r->name);
 }
 
@@ -70,9 +69,8 @@ static void add(void *arg, enum mk_busy_kind kind, struct mk_str name, const str
 	r->sum.bytes += sum->bytes;
 }
 
-static void take(struct mk_worker *w, void *arg)
+static void take(struct mk_worker *, void *arg)
 {
-	(void)w;
 	mk_busy_take(WEIGH_USEC, add, arg);
 }
 

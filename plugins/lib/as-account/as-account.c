@@ -11,20 +11,18 @@
 #define ANSWER_MS 20000 /* for an IQ */
 #define HOME_MS 30000   /* for the account's home */
 
-static void on_answer(struct mk_inst *i, const struct mk_stanza *answer, void *data)
+static void on_answer(struct mk_inst *, const struct mk_stanza *answer, void *data)
 {
 	struct mk_cluster_question *q = data;
 
-	(void)i;
 	mk_cluster_answer(&q, answer != NULL ? 0 : -MK_ETIMEOUT,
 		answer != NULL ? mk_stanza_write(mk_turn_arena(), answer) : MK_STR_NONE);
 }
 
-static void on_sent(struct mk_inst *i, uint16_t error, const char *text, void *data)
+static void on_sent(struct mk_inst *, uint16_t error, const char *text, void *data)
 {
 	struct mk_cluster_question *q = data;
 
-	(void)i;
 	mk_cluster_answer(&q, 0, error != 0 ? mk_strz(as_account_refusal(error, text)) : MK_STR_NONE);
 }
 
@@ -70,13 +68,12 @@ static void send_query(struct mk_inst *i, struct mk_stanza *s, struct mk_cluster
 		lists_checked(i, q);
 }
 
-static void on_stanza(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void on_stanza(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
 	struct mk_elem *text;
 	struct mk_stanza *s;
 
-	(void)e;
 	if (q == NULL)
 		return;
 	if (mk_elem_read(mk_turn_arena(), m->bytes, &text) < 0 || mk_stanza_from_elem(text, &s) < 0)

@@ -68,7 +68,7 @@ enum mk_auth_answer auth_helper_plain(struct mk_inst *i, struct mk_store *st, co
 	return a == MK_AUTH_YES ? MK_AUTH_NO : a;
 }
 
-bool auth_helper_has_scram(struct mk_inst *i, enum mk_hash h) { (void)i, (void)h; return false; }
+bool auth_helper_has_scram(struct mk_inst *, enum mk_hash) { return false; }
 
 void auth_helper_health(struct mk_inst *i, struct mk_check *check, struct mk_store *st, struct pool_conf c)
 {

@@ -8,7 +8,7 @@
 #include <cmocka.h>
 #include "words.h"
 
-static void test_words(void **state)
+static void test_words(void **)
 {
 	static const struct { const char *command, *words[5]; } cases[] = {
 		{ "/opt/auth.py", { "/opt/auth.py" } },
@@ -18,7 +18,6 @@ static void test_words(void **state)
 	};
 	struct mk_arena *a = mk_arena_new();
 
-	(void)state;
 	for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
 		char **words = words_of(a, cases[i].command);
 		size_t n = 0;

@@ -9,7 +9,7 @@
 #include "claims.h"
 
 /* RFC 7519 4.1 */
-static void test_claims(void **state)
+static void test_claims(void **)
 {
 	static const struct { const char *claims; const char *fault; int64_t left; } cases[] = {
 		{ "{}", NULL, INT64_MAX }, { "{\"exp\":1100}", NULL, 110000 }, { "{\"exp\":1000.5}", NULL, 10500 },
@@ -24,7 +24,6 @@ static void test_claims(void **state)
 	struct mk_json *j;
 	int64_t left;
 
-	(void)state;
 	for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
 		assert_int_equal(mk_json_read(mk_strz(cases[i].claims), NULL, &j), 0);
 		const char *fault = claims_fault(j, &rules, 1000000, &left);
@@ -41,14 +40,13 @@ static void test_claims(void **state)
 	}
 }
 
-static void test_whom_they_name(void **state)
+static void test_whom_they_name(void **)
 {
 	static const struct { const char *claims, *user; } cases[] = {
 		{ "{\"sub\":\"Alice\"}", "alice@example.org" }, { "{\"sub\":\"alice@example.org\"}", "alice@example.org" },
 		{ "{\"sub\":\"alice@example.net\"}", NULL }, { "{\"sub\":\"alice@example.org/x\"}", NULL },
 		{ "{\"sub\":\"\"}", NULL }, { "{\"sub\":7}", NULL }, { "{}", NULL } };
 
-	(void)state;
 	for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
 		struct mk_jid *user;
 		struct mk_json *j;

@@ -38,27 +38,25 @@ static void is_of(const char *text, enum mk_hash h, const char *password)
 	assert_memory_equal(made.server_key, k.server_key, mk_hash_len(h));
 }
 
-static void test_known_records(void **state)
+static void test_known_records(void **)
 {
-	(void)state;
 	for (enum mk_hash h = MK_SHA1; h < MK_HASH_LAST_; h++)
 		is_of(all_hashes, h, "kalahari");
 	is_of("==SCRAM==,1uz4qu+KQUugwskB1Xc4HOe5reA=,SnUp1KDnibrCiYe3JelmuG2gAPg=,"
 		"XCvryMKj9aaB6qUuK4AQSw==,4096", MK_SHA1, "burrow");
 }
 
-static void test_what_is_written_is_read(void **state)
+static void test_what_is_written_is_read(void **)
 {
 	struct mk_scram_keys k;
 	struct mk_str s = scram_write(arena, 1u << MK_SHA1 | 1u << MK_SHA512, 5000, MK_STR("secret"));
 
-	(void)state;
 	is_of(s.p, MK_SHA1, "secret");
 	is_of(s.p, MK_SHA512, "secret");
 	assert_int_equal(scram_read(arena, s, MK_SHA256, &k), 0);
 }
 
-static void test_what_is_wrong(void **state)
+static void test_what_is_wrong(void **)
 {
 	static const char *const texts[] = { "", "secret", "==SCRAM==,", "==SCRAM==,a,b,c,1",
 		"==SCRAM==,1uz4qu+KQUugwskB1Xc4HOe5reA=,SnUp1KDnibrCiYe3JelmuG2gAPg=,,4096",
@@ -66,7 +64,6 @@ static void test_what_is_wrong(void **state)
 		"==MULTI_SCRAM==,4096,===SHA1===|||", "==MULTI_SCRAM==,x,===SHA1===QQ==|QQ==|QQ==" };
 	struct mk_scram_keys k;
 
-	(void)state;
 	for (size_t i = 0; i < sizeof texts / sizeof *texts; i++)
 		assert_int_equal(scram_read(arena, mk_strz(texts[i]), MK_SHA1, &k), -MK_EINVAL);
 	assert_int_equal(scram_read(arena, MK_STR("==MULTI_SCRAM==,4096"), MK_SHA1, &k), 0);

@@ -16,11 +16,10 @@ struct extra_fields {
 	unsigned count;
 };
 
-static inline bool extra_fields_add(void *arg, const char *key, const struct mk_json *value)
+static inline bool extra_fields_add(void *arg, const char *key, const struct mk_json *)
 {
 	struct extra_fields *x = arg;
 
-	(void)value;
 	for (const char *p = x->known; *p != '\0'; p += strcspn(p, " "), p += *p == ' ')
 		if (mk_str_eqz((struct mk_str){ p, strcspn(p, " ") }, key))
 			return true;

@@ -16,7 +16,7 @@ static const char *fitted(struct mk_arena *a, const char *text, size_t max)
 	return mk_arena_strndup(a, json.p, json.n);
 }
 
-static void test_the_longest_beginning_that_fits_is_kept(void **state)
+static void test_the_longest_beginning_that_fits_is_kept(void **)
 {
 	/* {"t":""} has 8 bytes. */
 	static const struct { const char *text; size_t max; const char *json; } cases[] = {
@@ -32,7 +32,6 @@ static void test_the_longest_beginning_that_fits_is_kept(void **state)
 	};
 	struct mk_arena *a = mk_arena_new();
 
-	(void)state;
 	for (size_t k = 0; k < sizeof cases / sizeof *cases; k++)
 		assert_string_equal(fitted(a, cases[k].text, cases[k].max), cases[k].json);
 	mk_arena_free(&a);

@@ -60,12 +60,11 @@ static const char *check(const char *token, const char *key, uint32_t allowed, s
 	return why;
 }
 
-static void test_examples(void **state)
+static void test_examples(void **)
 {
 	static const struct { const char *token, *key, *algorithm; } cases[] = {
 		{ hs256, hs256_key, "HS256" }, { rs256, rs256_key, "RS256" }, { es256, es256_key, "ES256" } };
 
-	(void)state;
 	for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
 		struct mk_json *claims = NULL;
 		char *broken = mk_arena_strdup(arena, cases[i].token);
@@ -84,11 +83,10 @@ static void test_examples(void **state)
 	}
 }
 
-static void test_ed25519(void **state)
+static void test_ed25519(void **)
 {
 	struct mk_json *claims = NULL;
 
-	(void)state;
 	assert_string_equal(check(ed25519, ed25519_key, named("EdDSA"), &claims), "its claims are no JSON");
 	assert_string_equal(check(ed25519, es256_key, named("EdDSA"), &claims), "the signature is wrong");
 }
@@ -105,7 +103,7 @@ static const char *encoded(const char *json)
 }
 
 /* RFC 8725 2.1: "none"; and the public key as the secret of an HMAC. */
-static void test_tokens_that_lie(void **state)
+static void test_tokens_that_lie(void **)
 {
 	static const char *const headers[] = { "{\"alg\":\"none\"}", "{\"alg\":\"None\"}", "{\"alg\":\"\"}", "{\"a\":1}",
 		"{\"alg\":1}", "{\"alg\":null}" };
@@ -113,7 +111,6 @@ static void test_tokens_that_lie(void **state)
 	uint8_t mac[32];
 	char text[64];
 
-	(void)state;
 	for (size_t i = 0; i < sizeof headers / sizeof *headers; i++) {
 		const char *head = mk_arena_printf(arena, "%s.%s.", encoded(headers[i]), encoded("{\"sub\":\"x\"}"));
 		assert_non_null(check(head, rs256_key, ~0u, &claims));
@@ -132,18 +129,17 @@ static void test_tokens_that_lie(void **state)
 		"it demands an extension");
 }
 
-static void test_what_is_no_token(void **state)
+static void test_what_is_no_token(void **)
 {
 	static const char *const texts[] = { "", "secret", "a.b.c", "ey.", "eyJ.e.x.y", "ey.a.b c", "ey.a+.b", "ey.a.b=",
 		"eyJ..", "..", "ey.." };
 	struct mk_json *claims = NULL;
 
-	(void)state;
 	for (size_t i = 0; i < sizeof texts / sizeof *texts; i++)
 		assert_string_equal(check(texts[i], rs256_key, ~0u, &claims), "it is no token");
 }
 
-static void test_unknown_keys(void **state)
+static void test_unknown_keys(void **)
 {
 	struct keys *k = keys_new();
 	struct mk_json *claims = NULL;
@@ -151,7 +147,6 @@ static void test_unknown_keys(void **state)
 	const char *token = mk_arena_printf(arena, "%s.%s.AAAA", encoded("{\"alg\":\"ES256\",\"kid\":\"new\"}"),
 		encoded("{}"));
 
-	(void)state;
 	assert_non_null(token_check(arena, mk_strz(token), k, ~0u, &claims, &is_unknown));
 	assert_true(is_unknown);
 	assert_null(keys_add(k, MK_STR("{\"kty\":\"EC\",\"crv\":\"P-256\",\"kid\":\"old\",\"x\":"
@@ -164,7 +159,7 @@ static void test_unknown_keys(void **state)
 	keys_unref(&k);
 }
 
-static void test_keys_that_are_none(void **state)
+static void test_keys_that_are_none(void **)
 {
 	static const char bad_point[] = "{\"kty\":\"EC\",\"crv\":\"P-256\",\"x\":\"AAAA\",\"y\":\"AAAA\"}";
 	static const char no_pem[] = "-----BEGIN PUBLIC KEY-----\nAAAA\n-----END PUBLIC KEY-----\n";
@@ -173,7 +168,6 @@ static void test_keys_that_are_none(void **state)
 		"{\"kty\":\"RSA\",\"n\":\"AQAB\",\"e\":\"AQAB\"}", "{\"kty\":\"oct\",\"k\":\"\"}",
 		"{\"kty\":\"oct\",\"k\":\"QUJD\",\"use\":\"enc\"}", "-----BEGIN PUBLIC KEY-----\n" };
 
-	(void)state;
 	for (size_t i = 0; i < sizeof texts / sizeof *texts; i++) {
 		struct keys *k = keys_new();
 		assert_non_null(keys_add(k, mk_strz(texts[i])));

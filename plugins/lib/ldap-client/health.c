@@ -58,11 +58,10 @@ struct timed_walk {
 	mk_usec until;
 };
 
-static void stop_if_late(void *arg, const struct dir_entry *e)
+static void stop_if_late(void *arg, const struct dir_entry *)
 {
 	struct timed_walk *w = arg;
 
-	(void)e;
 	w->call.is_cancelled = mk_now_usec() > w->until;
 }
 

@@ -75,9 +75,8 @@ const char *qr_draw(struct mk_arena *a, const char *text, enum qr_format format)
 
 #else
 
-const char *qr_draw(struct mk_arena *a, const char *text, enum qr_format format)
+const char *qr_draw(struct mk_arena *, const char *, enum qr_format)
 {
-	(void)a, (void)text, (void)format;
 	return NULL;
 }
 

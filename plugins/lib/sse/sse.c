@@ -53,9 +53,8 @@ static struct stream *stream_of(const struct mk_map_node *n)
 	return n != NULL ? MK_CONTAINER(n, struct stream, by_account) : NULL;
 }
 
-static bool is_of(const struct mk_map_node *n, const void *account, size_t unused)
+static bool is_of(const struct mk_map_node *n, const void *account, size_t)
 {
-	(void)unused;
 	return mk_jid_eq(stream_of(n)->me, account);
 }
 
@@ -279,12 +278,11 @@ static struct stream *find(const struct mk_jid *me, uint64_t number)
 
 static void go_on(struct stream *s);
 
-static void on_read(struct mk_inst *i, void *data)
+static void on_read(struct mk_inst *, void *data)
 {
 	struct reading *x = data;
 	struct stream *s = find(x->me, x->number);
 
-	(void)i;
 	if (s != NULL) {
 		s->reads = false;
 		/* s->last has changed only if too many late messages came meanwhile (note_late). */
@@ -339,12 +337,11 @@ static void go_on(struct stream *s)
 struct asked { struct mk_jid *me; uint64_t number; };
 
 /* From now on, the account's home reports new messages. Earlier ones are in the archive. */
-static void on_heard(struct mk_inst *i, const struct mk_cluster_reply *reply, size_t n, void *data)
+static void on_heard(struct mk_inst *, const struct mk_cluster_reply *reply, size_t n, void *data)
 {
 	struct asked *x = data;
 	struct stream *s = reply != NULL && n != 0 && reply->err == 0 ? find(x->me, x->number) : NULL;
 
-	(void)i;
 	/* A lost home node may have failed to report messages. */
 	if (s != NULL && (!s->is_heard || is_in_cluster())) {
 		s->is_heard = true;
@@ -371,9 +368,8 @@ static void ask_home(const struct stream *s)
 
 /* A node may not know of this worker's streams, or its notices may have been lost. The answer of each
  * account's home makes the stream read the archive. */
-static void ask_homes_again(struct mk_inst *i, struct mk_str key)
+static void ask_homes_again(struct mk_inst *, struct mk_str)
 {
-	(void)i, (void)key;
 	pthread_mutex_lock(&lock);
 	MK_MAP_EACH(n, &streams)
 		if (stream_of(n)->worker == mk_worker_here())
@@ -381,9 +377,8 @@ static void ask_homes_again(struct mk_inst *i, struct mk_str key)
 	pthread_mutex_unlock(&lock);
 }
 
-static void on_node(struct mk_inst *i, enum mk_cluster_event what, int node)
+static void on_node(struct mk_inst *i, enum mk_cluster_event what, int)
 {
-	(void)node;
 	if (what == MK_CLUSTER_LOST || what == MK_CLUSTER_MISSED)
 		ask_homes_again(i, MK_STR_NONE);
 }
@@ -440,12 +435,11 @@ static void note_late(struct stream *s, int64_t id)
 			s->last = s->late[s->late_n] - 1;
 }
 
-static void hear(struct mk_inst *i, void *data)
+static void hear(struct mk_inst *, void *data)
 {
 	struct notice *n = data;
 	struct stream *s = find(n->me, n->number);
 
-	(void)i;
 	if (s != NULL) {
 		if (n->text != NULL)
 			note_live(s, n);
@@ -477,10 +471,9 @@ void sse_notify(struct mk_inst *i, const struct mk_jid *me, struct mk_str notice
 	pthread_mutex_unlock(&lock);
 }
 
-static void on_notice(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
-	struct mk_cluster_question *q)
+static void on_notice(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *,
+	struct mk_cluster_question *)
 {
-	(void)e, (void)q;
 	sse_notify(i, m->about, m->bytes);
 }
 
@@ -547,22 +540,20 @@ void sse_open(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r,
 	go_on(s);
 }
 
-static void on_taken(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r)
+static void on_taken(struct mk_inst *, const struct mk_http *h, struct mk_http_req *r)
 {
 	struct stream *s = *h->own(r);
 
-	(void)i;
 	if (s == NULL || s == &lost_early)
 		return;
 	s->is_full = false;
 	go_on(s);
 }
 
-static void on_lost(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r)
+static void on_lost(struct mk_inst *, const struct mk_http *h, struct mk_http_req *r)
 {
 	struct stream *s = *h->own(r);
 
-	(void)i;
 	if (s == NULL)
 		*h->own(r) = &lost_early;
 	if (s == NULL || s == &lost_early)
@@ -581,11 +572,10 @@ static bool loses_right(const struct stream *s, const struct mk_rights_change *c
 		mk_domain_type(s->me) == NULL || mk_account_outranks(s->me, s->http->asker(s->req)));
 }
 
-static void on_changed(struct mk_inst *i, const struct mk_rights_change *c)
+static void on_changed(struct mk_inst *, const struct mk_rights_change *c)
 {
 	struct stream *ended = NULL, *next;
 
-	(void)i;
 	pthread_mutex_lock(&lock);
 	MK_MAP_EACH(n, &streams) {
 		struct stream *s = stream_of(n);
@@ -619,11 +609,10 @@ int sse_start(struct mk_inst *i)
 }
 
 /* Ends this worker's streams. Their clients will reconnect. */
-void sse_worker_stop(struct mk_inst *i)
+void sse_worker_stop(struct mk_inst *)
 {
 	struct stream *s;
 
-	(void)i;
 	do {
 		pthread_mutex_lock(&lock);
 		s = NULL;

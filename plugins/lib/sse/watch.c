@@ -20,9 +20,8 @@ static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 struct watch { struct mk_map_node by_account; struct mk_list by_age; struct mk_jid *jid; int node;
 	mk_usec until; };
 
-static bool is_of(const struct mk_map_node *n, const void *account, size_t unused)
+static bool is_of(const struct mk_map_node *n, const void *account, size_t)
 {
-	(void)unused;
 	return mk_jid_bare_eq(MK_CONTAINER(n, struct watch, by_account)->jid, account);
 }
 
@@ -107,13 +106,12 @@ static void settled(struct mk_inst *i, void *data)
 	mk_free(x);
 }
 
-static void on_watch(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void on_watch(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
 	struct watch *w;
 	struct settling *x;
 
-	(void)e;
 	pthread_mutex_lock(&lock);
 	expire(mk_now_usec());
 	w = watch_next(m->about, NULL);

@@ -170,11 +170,10 @@ static off_t length_of(const struct transfer *t)
 }
 
 /* A copy takes the same way as a file, so that the worker serves others between two chunks. */
-static void read_chunk(struct mk_inst *i, struct mk_store *st, void *data)
+static void read_chunk(struct mk_inst *i, struct mk_store *, void *data)
 {
 	struct transfer *t = data;
 
-	(void)st;
 	if (t->copy != NULL) {
 		t->chunk_bytes = length_of(t) - t->offset < CHUNK ? length_of(t) - t->offset : CHUNK;
 		memcpy(t->chunk, t->copy->bytes + t->offset, (size_t)t->chunk_bytes);
@@ -211,12 +210,11 @@ static void request_chunk(struct transfer *t)
 	mk_job(t->inst, read_chunk, send_chunk, t);
 }
 
-static void send_chunk(struct mk_inst *i, void *data)
+static void send_chunk(struct mk_inst *, void *data)
 {
 	struct transfer *t = data;
 	bool is_writable;
 
-	(void)i;
 	t->in_job = false;
 	if (t->is_lost || t->chunk_bytes <= 0) {
 		finish(t);
@@ -262,12 +260,11 @@ static int set_validators(const struct transfer *t)
 	return client_has_it(t, etag) ? 304 : 200;
 }
 
-static void send_head(struct mk_inst *i, void *data)
+static void send_head(struct mk_inst *, void *data)
 {
 	struct transfer *t = data;
 	const struct mk_http *h = t->http;
 
-	(void)i;
 	t->in_job = false;
 	if (t->status == 200)
 		t->status = set_validators(t);
@@ -286,20 +283,18 @@ static void send_head(struct mk_inst *i, void *data)
 	request_chunk(t);
 }
 
-static void on_sent(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r)
+static void on_sent(struct mk_inst *, const struct mk_http *h, struct mk_http_req *r)
 {
 	struct transfer *t = *h->own(r);
 
-	(void)i;
 	if (!t->in_job)
 		request_chunk(t);
 }
 
-static void on_lost(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r)
+static void on_lost(struct mk_inst *, const struct mk_http *h, struct mk_http_req *r)
 {
 	struct transfer *t = *h->own(r);
 
-	(void)i;
 	t->is_lost = true;
 	if (!t->in_job)
 		finish(t);

@@ -7,10 +7,9 @@
 
 #define MESSAGE "code-used"            /* the six digits                        */
 
-static void on_used(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void on_used(struct mk_inst *, const struct mk_cluster_msg *m, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
-	(void)i, (void)e;
 	if (q != NULL)
 		mk_cluster_answer(&q, 0, MK_STR_NONE);
 	totp_mark_used(mk_arena_strndup(mk_turn_arena(), m->bytes.p, m->bytes.n), mk_wall_ms() / 1000);

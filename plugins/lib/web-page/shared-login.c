@@ -33,25 +33,23 @@ void shared_login_write(const struct mk_http *h, struct mk_http_req *r, int err,
 	write_json(h, r, o);
 }
 
-void shared_login_show(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r)
+void shared_login_show(struct mk_inst *, const struct mk_http *h, struct mk_http_req *r)
 {
 	const struct mk_http_page_link *links = h->pages(r);
 	struct mk_json *o = mk_json_object();
 
-	(void)i;
 	json_put_optional(o, "chat", shared_login_page(links, PAGE_ORDER_CHAT));
 	json_put_optional(o, "account", shared_login_page(links, PAGE_ORDER_ACCOUNT));
 	write_json(h, r, o);
 	h->answer(r);
 }
 
-void shared_login_change(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r,
+void shared_login_change(struct mk_inst *, const struct mk_http *h, struct mk_http_req *r,
 	struct mk_store *st)
 {
 	const char *secret = NULL;
 	int err;
 
-	(void)i;
 	if (h->method(r) == MK_HTTP_DELETE)
 		err = h->session_close(r, st);
 	else if (h->asker(r)->is_token)

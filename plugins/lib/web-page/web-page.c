@@ -45,17 +45,15 @@ void web_page_send(const struct mk_http *h, struct mk_http_req *r, const char *n
 	h->answer(r);
 }
 
-void web_page_serve(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r)
+void web_page_serve(struct mk_inst *, const struct mk_http *h, struct mk_http_req *r)
 {
 	const char *slash = strchr(h->path(r) + 1, '/');
 
-	(void)i;
 	web_page_send(h, r, slash == NULL ? "" : slash[1] != '\0' ? slash + 1 : "index.html");
 }
 
-void web_page_redirect(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r)
+void web_page_redirect(struct mk_inst *, const struct mk_http *h, struct mk_http_req *r)
 {
-	(void)i;
 	h->status(r, 308);
 	h->set(r, "Location", mk_arena_printf(h->arena(r), "%s/", h->path(r)));
 	h->answer(r);

@@ -24,9 +24,8 @@ void __wrap_sorted_convert(void)
 {
 }
 
-void __wrap_out_source(const char *source, const char *lacks)
+void __wrap_out_source(const char *source, const char *)
 {
-	(void)lacks;
 	mk_assert(source != NULL);
 }
 

@@ -138,13 +138,12 @@ void groups_from_file(const char *path)
 
 static struct { const char *host, *id; } stored;       /* the group that is being read */
 
-static void read_info(struct mk_arena *a, struct lua *info, void *arg)
+static void read_info(struct mk_arena *, struct lua *info, void *)
 {
 	const char *title = lua_text(info, "name");
 	struct lua *rooms = lua_get(info, "mucs");
 	unsigned long n = lua_text(info, "muc_jid") != NULL;
 
-	(void)a, (void)arg;
 	groups_add(stored.host, stored.id, title != NULL ? title : "", false);
 	LUA_EACH(x, rooms) {
 		lua_skip(&x->value);
@@ -153,9 +152,8 @@ static void read_info(struct mk_arena *a, struct lua *info, void *arg)
 	out_left_many(n, "links from groups to their rooms; restore them with 'group add'");
 }
 
-static void read_members(struct mk_arena *a, struct lua *members, void *arg)
+static void read_members(struct mk_arena *a, struct lua *members, void *)
 {
-	(void)arg;
 	LUA_EACH(x, members)
 		if (x->key.type == LUA_TEXT) {
 			lua_skip(&x->value);
@@ -164,9 +162,8 @@ static void read_members(struct mk_arena *a, struct lua *members, void *arg)
 		}
 }
 
-static void read_stored(struct mk_arena *a, const char *id)
+static void read_stored(struct mk_arena *, const char *id)
 {
-	(void)a;
 	stored.id = id;
 	store_table("group_info", id, read_info, NULL);
 	store_table("groups", id, read_members, NULL);

@@ -13,9 +13,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n);
 static jmp_buf failed;
 static char *line;
 
-void fail(const char *fmt, ...)
+void fail(const char *, ...)
 {
-	(void)fmt;
 	longjmp(failed, 1);
 }
 

@@ -68,9 +68,8 @@ bool name_ok(const char *z)
 	return z != NULL && mk_xml_is_ncname(z);
 }
 
-static bool flush(struct mk_portable *p)
+static bool flush(struct mk_portable *)
 {
-	(void)p;
 	if (text.n >= (sorts ? SORT_BYTES : OUT_BYTES))
 		write_all();
 	return true;

@@ -10,9 +10,8 @@
 
 static bool has_found;
 
-static void convert_domain(struct mk_arena *a, const char *domain)
+static void convert_domain(struct mk_arena *, const char *domain)
 {
-	(void)a;
 	/* "_global" has what is of no domain. */
 	if (*domain == '_')
 		return;
@@ -21,15 +20,13 @@ static void convert_domain(struct mk_arena *a, const char *domain)
 	has_found |= prosody_pubsub_service(domain);
 }
 
-static void count_account(struct mk_arena *a, const char *name)
+static void count_account(struct mk_arena *, const char *)
 {
-	(void)a, (void)name;
 	progress_expect(PROGRESS_ACCOUNT, 1);
 }
 
-static void count_accounts(struct mk_arena *a, const char *domain)
+static void count_accounts(struct mk_arena *, const char *domain)
 {
-	(void)a;
 	if (*domain != '_')
 		store_each_user("accounts", count_account);
 }

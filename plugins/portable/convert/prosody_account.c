@@ -96,11 +96,10 @@ static void add_contact(struct mk_arena *a, struct mk_elem *query, const char *j
 		}
 }
 
-static void add_roster(struct mk_arena *a, struct lua *t, void *arg)
+static void add_roster(struct mk_arena *a, struct lua *t, void *)
 {
 	struct mk_elem *query = mk_elem_new(a, "query", "jabber:iq:roster");
 
-	(void)arg;
 	LUA_EACH(x, t) {
 		if (x->key.type == LUA_FALSE) {
 			add_requests(a, lua_get(lua_use(&x->value), "pending"));
@@ -116,28 +115,25 @@ static void add_roster(struct mk_arena *a, struct lua *t, void *arg)
 
 /* ---- vCards, private data, lists ---------------------------------------------------------------------- */
 
-static void add_vcard(struct mk_arena *a, struct lua *t, void *arg)
+static void add_vcard(struct mk_arena *a, struct lua *t, void *)
 {
-	(void)arg;
 	put_if_any(lua_elem(a, t, "vcard-temp"));
 }
 
-static void add_private(struct mk_arena *a, struct lua *t, void *arg)
+static void add_private(struct mk_arena *a, struct lua *t, void *)
 {
 	struct mk_elem *query = mk_elem_new(a, "query", "jabber:iq:private"), *e;
 
-	(void)arg;
 	LUA_EACH(x, t)
 		if ((e = lua_elem(a, &x->value, "jabber:iq:private")) != NULL)
 			mk_elem_adopt(query, e);
 	put_if_any(query);
 }
 
-static void add_blocked(struct mk_arena *a, struct lua *t, void *arg)
+static void add_blocked(struct mk_arena *a, struct lua *t, void *)
 {
 	struct mk_elem *list = mk_elem_new(a, "blocklist", "urn:xmpp:blocking");
 
-	(void)arg;
 	LUA_EACH(x, t) {
 		if (x->key.type == LUA_TEXT)
 			mk_elem_set(mk_elem_add(list, "item", NULL), "jid", x->key.text);
@@ -163,12 +159,11 @@ static void add_rule(struct mk_arena *a, struct mk_elem *list, struct lua *t)
 }
 
 /* Of a module that newer versions don't have. */
-static void add_privacy(struct mk_arena *a, struct lua *t, void *arg)
+static void add_privacy(struct mk_arena *a, struct lua *t, void *)
 {
 	struct mk_elem *query = mk_elem_new(a, "query", "jabber:iq:privacy");
 	const char *default_name = lua_text(t, "default");
 
-	(void)arg;
 	LUA_EACH(x, lua_get(t, "lists")) {
 		struct mk_elem *list = mk_elem_add(query, "list", NULL);
 
@@ -219,12 +214,11 @@ static void add_archived(struct mk_arena *a, struct lua *t, void *is_open)
 	put_result(a, lua_text(t, "key"), store_item_ms(t), message);
 }
 
-static void add_prefs(struct mk_arena *a, struct lua *t, void *arg)
+static void add_prefs(struct mk_arena *a, struct lua *t, void *)
 {
 	struct mk_elem *e = mk_elem_new(a, "prefs", NS_MAM);
 	struct mk_elem *always = mk_elem_add(e, "always", NULL), *never = mk_elem_add(e, "never", NULL);
 
-	(void)arg;
 	mk_elem_set(e, "default", "always");
 	LUA_EACH(x, t) {
 		if (x->key.type == LUA_FALSE)
@@ -259,12 +253,11 @@ static int newest_first(const void *x, const void *y)
 }
 
 /* The newest first, as an import takes no more than max_devices. */
-static void add_devices(struct mk_arena *a, struct lua *t, void *arg)
+static void add_devices(struct mk_arena *a, struct lua *t, void *)
 {
 	struct device *devices;
 	size_t n = 1;
 
-	(void)arg;
 	LUA_EACH(x, t)
 		n++;
 	devices = mk_arena_alloc(a, n * sizeof *devices);
@@ -296,9 +289,8 @@ static void note_time(int64_t *latest, const struct lua *t)
 }
 
 /* A store has one time, or one for each kind of event. */
-static void note_activity(struct mk_arena *a, struct lua *t, void *latest)
+static void note_activity(struct mk_arena *, struct lua *t, void *latest)
 {
-	(void)a;
 	note_time(latest, t);
 	note_time(latest, lua_get(t, "login"));
 	note_time(latest, lua_get(t, "logout"));

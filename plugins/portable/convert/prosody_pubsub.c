@@ -69,11 +69,10 @@ static void add_config(struct mk_arena *a, const char *node, struct lua *t, bool
 			put_subscription(node, x->key.text, "subscribed", NULL);
 }
 
-static void add_item(struct mk_arena *a, struct lua *t, void *arg)
+static void add_item(struct mk_arena *a, struct lua *t, void *)
 {
 	struct mk_elem *payload = store_item_elem(a, t, "");
 
-	(void)arg;
 	if (payload != NULL)
 		put_item(a, lua_text(t, "key"), lua_text(t, "with"), store_item_ms(t), payload);
 	else
@@ -126,9 +125,8 @@ static void add_service_node(struct mk_arena *a, struct lua *t, void *arg)
 	mk_portable_close(out);
 }
 
-static void read_service_node(struct mk_arena *a, const char *node)
+static void read_service_node(struct mk_arena *, const char *node)
 {
-	(void)a;
 	store_table("pubsub_nodes", node, add_service_node, &node);
 }
 

@@ -51,20 +51,18 @@ static void add_people(struct lua *t)
 				lua_text(lua_get(more, x->key.text), "reason"));
 }
 
-static void add_vcard(struct mk_arena *a, struct lua *t, void *arg)
+static void add_vcard(struct mk_arena *a, struct lua *t, void *)
 {
 	struct mk_elem *e = lua_elem(a, t, "vcard-temp");
 
-	(void)arg;
 	if (e != NULL)
 		room_vcard(e);
 }
 
-static void add_said(struct mk_arena *a, struct lua *t, void *arg)
+static void add_said(struct mk_arena *a, struct lua *t, void *)
 {
 	struct mk_elem *e = store_item_elem(a, t, "jabber:client");
 
-	(void)arg;
 	if (e != NULL && mk_streq(mk_elem_name(e), "message")) {
 		lua_skip(lua_get(t, "with"));
 		room_said(lua_text(t, "key"), store_item_ms(t), NULL, NULL, e);
@@ -101,9 +99,8 @@ static void add_room(struct mk_arena *a, struct lua *t, void *arg)
 	room_end();
 }
 
-static void read_room(struct mk_arena *a, const char *name)
+static void read_room(struct mk_arena *, const char *name)
 {
-	(void)a;
 	store_table("config", name, add_room, &name);
 }
 

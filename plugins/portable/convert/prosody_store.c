@@ -214,12 +214,11 @@ static unsigned long count_files(const char *path, int (*counts)(const struct di
 	return n;
 }
 
-static void report_files(struct mk_arena *a, const char *name)
+static void report_files(struct mk_arena *a, const char *)
 {
 	struct dirent **found;
 	int n = domain.folder != NULL ? scandir(domain.folder, &found, is_data, alphasort) : -1;
 
-	(void)name;
 	if (n < 0 && domain.folder != NULL)
 		out_left("folders that can't be read");
 	for (int k = 0; k < n; k++) {

@@ -11,12 +11,11 @@
 static bool has_data_folder;
 static char *older_folder;             /* of http_upload, or NULL               */
 
-static void note_slot(struct mk_arena *a, struct lua *t, void *arg)
+static void note_slot(struct mk_arena *a, struct lua *t, void *)
 {
 	struct mk_elem *request = store_item_elem(a, t, "");
 	const char *slot = lua_text(t, "key"), *owner = lua_text(t, "with"), *name, *type, *file;
 
-	(void)arg;
 	lua_skip(t);                   /* its time                              */
 	if (request == NULL)
 		return;
@@ -33,10 +32,8 @@ static void note_slot(struct mk_arena *a, struct lua *t, void *arg)
 			type != NULL ? type : "application/octet-stream");
 }
 
-static void note_slots(struct mk_arena *a, const char *domain)
+static void note_slots(struct mk_arena *, const char *)
 {
-	(void)a;
-	(void)domain;
 	store_list("uploads", NULL, note_slot, NULL);
 }
 
@@ -56,11 +53,10 @@ void prosody_uploads_begin(const char *data, const char *other)
 	store_each_domain(note_slots);
 }
 
-static void add_older(struct mk_arena *a, struct lua *t, void *arg)
+static void add_older(struct mk_arena *a, struct lua *t, void *)
 {
 	const char *slot = lua_text(t, "dir"), *name = lua_text(t, "filename");
 
-	(void)arg;
 	lua_skip(t);                   /* its size and time                     */
 	/* The first versions note the whole path. */
 	if (slot == NULL && name != NULL && strchr(name, '/') != NULL) {

@@ -66,12 +66,11 @@ static void concat(sqlite3_context *c, int n, sqlite3_value **v)
 	mk_buf_free(&all);
 }
 
-static void split_part(sqlite3_context *c, int n, sqlite3_value **v)
+static void split_part(sqlite3_context *c, int, sqlite3_value **v)
 {
 	const char *part = or_empty(sqlite3_value_text(v[0]));
 	const char *separator = or_empty(sqlite3_value_text(v[1]));
 
-	(void)n;
 	for (int k = sqlite3_value_int(v[2]); k > 1; k--) {
 		part += strcspn(part, separator);
 		part += *part != '\0';

@@ -39,9 +39,8 @@ static void ignore_signals(void)
 }
 
 /* A thread, because the main one may be loading a large database when the server is killed. */
-static void *exit_with_server(void *unused)
+static void *exit_with_server(void *)
 {
-	(void)unused;
 	while (poll(&(struct pollfd){ .fd = CHANNEL }, 1, -1) <= 0)
 		;
 	_exit(EXIT_FAILURE);
@@ -67,9 +66,8 @@ static void set_up_memory(void)
 static pthread_mutex_t starting = PTHREAD_MUTEX_INITIALIZER;
 
 /* On a thread of the library. */
-static int dial(void *unused, const char *member, int *fd_out)
+static int dial(void *, const char *member, int *fd_out)
 {
-	(void)unused;
 	pthread_mutex_lock(&starting);
 	int reply = channel_request(CHANNEL, member);
 	pthread_mutex_unlock(&starting);

@@ -16,24 +16,21 @@ static raft_time clock_ms = 1;
 static unsigned sent, finished;
 static raft_io_send_cb last_callback;
 
-static raft_time read_clock(struct raft_io *io)
+static raft_time read_clock(struct raft_io *)
 {
-	(void)io;
 	return clock_ms;
 }
 
-static int count_message(struct raft_io *io, struct raft_io_send *request, const struct raft_message *m,
+static int count_message(struct raft_io *, struct raft_io_send *, const struct raft_message *,
 	raft_io_send_cb done)
 {
-	(void)io, (void)request, (void)m;
 	sent++;
 	last_callback = done;
 	return 0;
 }
 
-static void count_finished(struct raft_io_send *request, int status)
+static void count_finished(struct raft_io_send *, int)
 {
-	(void)request, (void)status;
 	finished++;
 }
 
@@ -55,11 +52,10 @@ static bool is_sent(struct raft_io_send *request, raft_index after, size_t bytes
 	return sent > before;
 }
 
-static void test_entries_are_repeated_only_if_they_may_be_lost(void **state)
+static void test_entries_are_repeated_only_if_they_may_be_lost(void **)
 {
 	static struct raft_io_send first, second;
 
-	(void)state;
 	assert_true(is_sent(&first, 7, 1 << 20));
 	clock_ms += MINUTE;
 	assert_false(is_sent(&second, 7, 2 << 20));
@@ -74,12 +70,11 @@ static void test_entries_are_repeated_only_if_they_may_be_lost(void **state)
 	assert_true(is_sent(&first, 7, 2 << 20));
 }
 
-static void test_a_snapshot_does_not_time_out_while_it_is_sent(void **state)
+static void test_a_snapshot_does_not_time_out_while_it_is_sent(void **)
 {
 	static struct raft_io_send snapshot, heartbeat;
 	const struct raft_message m = { .type = RAFT_IO_INSTALL_SNAPSHOT, .server_id = MEMBER };
 
-	(void)state;
 	assert_int_equal(network.send(&network, &snapshot, &m, count_finished), 0);
 	raft_io_send_cb finish = last_callback;
 	clock_ms += MINUTE;

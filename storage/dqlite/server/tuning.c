@@ -42,7 +42,7 @@ EXPORTED int raft_start(struct raft *r)
 	return next.call(r);
 }
 
-static void attach_to_builtin(dqlite_node *n, dqlite_node_id id) { (void)n, (void)id; }
+static void attach_to_builtin(dqlite_node *, dqlite_node_id) { }
 #else
 /* The node contains a struct raft and, before it, a struct raft_io. They point to each other. */
 static struct raft *find_raft(char *node, const char *end, raft_id id)

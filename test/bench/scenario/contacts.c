@@ -39,10 +39,8 @@ enum step_result step_approve(struct task *t)
 }
 
 /* Any answer to the ping, an error too, shows that the server has read what came before it. */
-enum step_result subscriptions_handled(struct task *t, struct span iq)
+enum step_result subscriptions_handled(struct task *, struct span)
 {
-	(void)t;
-	(void)iq;
 	return STEP_DONE;
 }
 

@@ -46,11 +46,10 @@ static void schedule(struct launcher *l)
 		timer_set(&l->run->timers, &l->timer, next_due(l));
 }
 
-static void task_ended(void *owner, bool has_failed)
+static void task_ended(void *owner, bool)
 {
 	struct launcher *l = owner;
 
-	(void)has_failed;
 	l->running--;
 	schedule(l);
 }

@@ -52,13 +52,12 @@ static uint32_t next_random(uint64_t *state)
 	return (uint32_t)(*state >> 33);
 }
 
-static void a_file_becomes_a_plan(void **state)
+static void a_file_becomes_a_plan(void **)
 {
 	struct plan p;
 	const struct activity *a;
 	const struct step *s;
 
-	(void)state;
 	assert_true(plan_parse(&p, "x.yml", whole, strlen(whole), NULL, 0));
 	assert_int_equal(p.tls, TLS_DIRECT);
 	assert_int_equal(p.users, 129);
@@ -82,7 +81,7 @@ static void a_file_becomes_a_plan(void **state)
 	plan_free(&p);
 }
 
-static void variables_are_overridden(void **state)
+static void variables_are_overridden(void **)
 {
 	static const char *const good[] = { "users=8", "tls=none", "users=200" };
 	static const struct { const char *override, *error; } bad[] = {
@@ -93,7 +92,6 @@ static void variables_are_overridden(void **state)
 	};
 	struct plan p;
 
-	(void)state;
 	assert_true(plan_parse(&p, "x.yml", whole, strlen(whole), good, 3));
 	assert_true(p.users == 258 && p.tls == TLS_NONE);
 	plan_free(&p);
@@ -105,7 +103,7 @@ static void variables_are_overridden(void **state)
 	}
 }
 
-static void errors_name_the_line_and_the_remedy(void **state)
+static void errors_name_the_line_and_the_remedy(void **)
 {
 	static const struct { const char *text, *error; } bad[] = {
 		{ "", "x.yml:1: the file is empty; add 'groups' and 'phases'" },
@@ -145,7 +143,6 @@ static void errors_name_the_line_and_the_remedy(void **state)
 	};
 	struct plan p;
 
-	(void)state;
 	for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
 		assert_false(plan_parse(&p, "x.yml", bad[i].text, strlen(bad[i].text), NULL, 0));
 		p.error[strlen(bad[i].error)] = '\0';
@@ -213,13 +210,12 @@ static size_t mutate(char *text, size_t len, uint64_t *seed)
 	return len + n - removed;
 }
 
-static void a_damaged_file_gives_an_error_or_a_sound_plan(void **state)
+static void a_damaged_file_gives_an_error_or_a_sound_plan(void **)
 {
 	const char *given = getenv("SEED");
 	uint64_t seed = given != NULL ? strtoull(given, NULL, 10) : 1;
 	int accepted = 0;
 
-	(void)state;
 	for (int round = 0; round < 3000; round++) {
 		char text[sizeof(whole) + 200], *end;
 		size_t len = strlen(whole);
@@ -253,14 +249,13 @@ static void fire(void *owner)
 	n_fired++;
 }
 
-static void timers_fire_in_order(void **state)
+static void timers_fire_in_order(void **)
 {
 	struct timer t[200] = { 0 };
 	struct timers all = { 0 };
 	uint64_t seed = 1;
 	int running = 0;
 
-	(void)state;
 	for (int i = 0; i < 2000; i++) {
 		struct timer *one = &t[next_random(&seed) % 200];
 

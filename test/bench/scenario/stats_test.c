@@ -185,9 +185,8 @@ static int run_part(const char *path, unsigned int part, unsigned int sent, unsi
 	                           .limits = usual_limits, .n_limits = 2 }, 3, sent, delivered, delay_ms, false });
 }
 
-static void test_phases_have_their_own_figures(void **state)
+static void test_phases_have_their_own_figures(void **)
 {
-	(void)state;
 	assert_int_equal(run((struct run){ { .as_json = true }, 3, 100, 90, 2, false }), STATS_PASSED);
 	assert_true(printed("seconds") == 4 && printed("phases/chat/seconds") == 3);
 	assert_true(printed("counters/sent") == 300 && printed("phases/login/counters/sent") == 0);
@@ -198,7 +197,7 @@ static void test_phases_have_their_own_figures(void **state)
 	assert_true(printed("phases/login/results/cpu") == 2400);
 }
 
-static void test_limits_decide_the_status(void **state)
+static void test_limits_decide_the_status(void **)
 {
 	static const struct { struct stats_limit limit; int status; const char *seen; } cases[] = {
 		{ { STATS_LIMIT_LATENCY, "delivery", NULL, NULL, 0.99, 2 }, STATS_PASSED, "2.000 ms" },
@@ -218,7 +217,6 @@ static void test_limits_decide_the_status(void **state)
 		{ { STATS_LIMIT_LOSS, "delivery", "sent", "login", 0, 1 }, STATS_FAILED, "no samples" },
 	};
 
-	(void)state;
 	for (size_t i = 0; i < COUNT(cases); i++) {
 		assert_int_equal(run((struct run){ { .limits = &cases[i].limit, .n_limits = 1, .series_path = "a" },
 		                                   3, 100, 90, 2, false }), cases[i].status);
@@ -230,17 +228,15 @@ static void test_limits_decide_the_status(void **state)
 	}
 }
 
-static void test_an_aborted_run_fails(void **state)
+static void test_an_aborted_run_fails(void **)
 {
-	(void)state;
 	assert_int_equal(run((struct run){ { .series_path = "a" }, 1, 1, 1, 1, true }), STATS_FAILED);
 	assert_int_equal(MERGE("a"), STATS_FAILED);
 	assert_has(out, "cut short");
 }
 
-static void test_merge_judges_the_sum(void **state)
+static void test_merge_judges_the_sum(void **)
 {
-	(void)state;
 	/* Part 2 alone is too slow, but has less than 1 % of the samples; it receives what part 1 misses. */
 	assert_int_equal(run_part("a", 1, 1000, 995, 2), STATS_PASSED);
 	assert_has(out, "left to merge");
@@ -256,7 +252,7 @@ static void test_merge_judges_the_sum(void **state)
 	assert_has(out, "(3 of 3000)");
 }
 
-static void test_merge_refuses_what_is_not_one_run(void **state)
+static void test_merge_refuses_what_is_not_one_run(void **)
 {
 	static const struct { const char *old, *new, *reason; } edits[] = {
 		{ "\"phones\"", "\"rooms\"", "different scenarios" },
@@ -278,7 +274,6 @@ static void test_merge_refuses_what_is_not_one_run(void **state)
 		{ "false}\n", "false}\n{}\n", "follows the end" },
 	};
 
-	(void)state;
 	run_part("a", 1, 7, 7, 2);
 	run_part("b", 2, 7, 7, 2);
 	for (size_t i = 0; i < COUNT(edits); i++) {
@@ -297,11 +292,10 @@ static void test_merge_refuses_what_is_not_one_run(void **state)
 	assert_int_equal(MERGE("a", "b"), STATS_PASSED);
 }
 
-static void test_merge_refuses_a_file_that_is_cut_anywhere(void **state)
+static void test_merge_refuses_a_file_that_is_cut_anywhere(void **)
 {
 	size_t size;
 
-	(void)state;
 	run((struct run){ { .series_path = "a" }, 1, 1, 1, 1, false });
 	size = strlen(read_file("a", text, sizeof(text)));
 	for (size_t n = 0; n < size - 1; n++) {
@@ -312,7 +306,7 @@ static void test_merge_refuses_a_file_that_is_cut_anywhere(void **state)
 	}
 }
 
-static void test_a_long_run_keeps_its_totals_on_the_timeline(void **state)
+static void test_a_long_run_keeps_its_totals_on_the_timeline(void **)
 {
 	struct summary sum = { 0 };
 	struct series_start start;
@@ -320,7 +314,6 @@ static void test_a_long_run_keeps_its_totals_on_the_timeline(void **state)
 	json_t *line;
 	FILE *f;
 
-	(void)state;
 	run((struct run){ { .series_path = "a", .html_path = "report" }, 999, 3, 2, 1, false });
 	assert_has(read_file("report", text, sizeof(text)), "Each point stands for 8 s");
 	assert_null(strstr(text, "nan"));
@@ -342,7 +335,7 @@ static void test_a_long_run_keeps_its_totals_on_the_timeline(void **state)
 	summary_free(&sum);
 }
 
-static void test_names_stay_text(void **state)
+static void test_names_stay_text(void **)
 {
 	static const char name[] = "<script>\"&'\033[2J\xc2\x9b \xc3\xa4";
 	const struct stats_limit limit = { .kind = STATS_LIMIT_COUNT, .metric = name, .phase = name };
@@ -350,7 +343,6 @@ static void test_names_stay_text(void **state)
 	                                     .html_path = "report", .series_path = "a" };
 	struct stats *s;
 
-	(void)state;
 	capture();
 	s = stats_open(&config, T0);
 	stats_phase(s, name, T0);
@@ -372,9 +364,8 @@ static void test_names_stay_text(void **state)
 	assert_null(strchr(out, '\033'));
 }
 
-static void test_progress_in_a_log_comes_every_ten_seconds(void **state)
+static void test_progress_in_a_log_comes_every_ten_seconds(void **)
 {
-	(void)state;
 	run((struct run){ { 0 }, 12, 5, 5, 2, false });
 	assert_string_equal(err, "   1 s  login  online 10  login p99 500.0 ms"
 	                         "\n   2 s  chat  online 40  delivery p99 2.0 ms  sent 5"
@@ -383,14 +374,13 @@ static void test_progress_in_a_log_comes_every_ten_seconds(void **state)
 	assert_string_equal(err, "");
 }
 
-static void test_progress_on_a_terminal_overwrites_one_line(void **state)
+static void test_progress_on_a_terminal_overwrites_one_line(void **)
 {
 	static const char expected[] = "\r\033[K   1 s  login  online 10\r\033[K   2 s  chat  online 40\r\033[K";
 	int master = posix_openpt(O_RDWR | O_NOCTTY), terminal;
 	size_t n = 0;
 	ssize_t got;
 
-	(void)state;
 	assert_true(master >= 0 && grantpt(master) == 0 && unlockpt(master) == 0);
 	assert_int_equal(ioctl(master, TIOCSWINSZ, &(struct winsize){ .ws_col = 30 }), 0);
 	terminal = open(ptsname(master), O_WRONLY | O_NOCTTY | O_CLOEXEC);
@@ -405,35 +395,31 @@ static void test_progress_on_a_terminal_overwrites_one_line(void **state)
 	assert_string_equal(text, expected);
 }
 
-static void test_series_on_stdout_has_nothing_between_its_lines(void **state)
+static void test_series_on_stdout_has_nothing_between_its_lines(void **)
 {
-	(void)state;
 	run((struct run){ { .series_path = "-" }, 1, 1, 1, 1, false });
 	assert_has(err, "phones: passed");
 	write_file("a", out, strlen(out));
 	assert_int_equal(MERGE("a"), STATS_PASSED);
 }
 
-static void test_output_that_cannot_be_written_is_an_error(void **state)
+static void test_output_that_cannot_be_written_is_an_error(void **)
 {
-	(void)state;
 	assert_refused(run((struct run){ .config.html_path = "absent/report" }), "cannot create absent/report");
 	assert_refused(run((struct run){ .config.series_path = "/dev/full" }), "cannot write /dev/full");
 	assert_int_equal(run((struct run){ .config.html_path = "/dev/full" }), STATS_ERROR);
 	assert_has(err, "cannot write /dev/full");
 }
 
-static int enter_folder(void **state)
+static int enter_folder(void **)
 {
-	(void)state;
 	return mkdtemp(folder) ? chdir(folder) : -1;
 }
 
-static int remove_folder(void **state)
+static int remove_folder(void **)
 {
 	static const char *const files[] = { "a", "b", "c", "out", "err", "report" };
 
-	(void)state;
 	for (size_t i = 0; i < COUNT(files); i++)
 		unlink(files[i]);
 	return chdir("/") < 0 ? -1 : rmdir(folder);

@@ -103,11 +103,10 @@ static void restored(void *owner, bool has_failed)
 	conn_flush(u->run->bench, u->conn);
 }
 
-static void on_login_done(void *owner, bool has_failed)
+static void on_login_done(void *owner, bool)
 {
 	struct user *u = owner;
 
-	(void)has_failed;
 	u->starting = task_start(u, &restore, user_now(u), restored, u);
 }
 

@@ -10,9 +10,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n);
 
 static jmp_buf refused;
 
-void fail(const char *fmt, ...)
+void fail(const char *, ...)
 {
-	(void)fmt;
 	longjmp(refused, 1);
 }
 

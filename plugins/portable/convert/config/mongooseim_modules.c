@@ -365,15 +365,13 @@ static void read_offline(struct host *h, struct node *module)
 		flag(get(module, "store_groupchat_messages"), false, false) ? "true" : "false");
 }
 
-static void read_offline_markers(struct host *h, struct node *module)
+static void read_offline_markers(struct host *h, struct node *)
 {
-	(void)module;
 	set(plugin(h, "offline"), "merge_markers", "true");
 }
 
-static void read_offline_stub(struct host *h, struct node *module)
+static void read_offline_stub(struct host *h, struct node *)
 {
-	(void)module;
 	set(plugin(h, "message"), "when_offline", "silence");
 }
 

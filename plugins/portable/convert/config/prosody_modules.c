@@ -235,9 +235,8 @@ static void read_turn(struct host *h, struct node *section) { add_turn(h, sectio
 
 static void read_older_turn(struct host *h, struct node *section) { add_turn(h, section, "turncredentials"); }
 
-static void read_strangers(struct host *h, struct node *section)
+static void read_strangers(struct host *h, struct node *)
 {
-	(void)section;
 	set(plugin(h, "antispam"), "messages", "hold");
 	note(CHANGED, "block_strangers: the plugin antispam holds the messages of strangers");
 }
@@ -300,9 +299,8 @@ static void read_files(struct host *h, struct node *section)
 			prosody_option(section, "http_index_files"));
 }
 
-static void read_conversejs(struct host *h, struct node *section)
+static void read_conversejs(struct host *, struct node *section)
 {
-	(void)h;
 	add_webchat();
 	if (peek(result.plugins, "bosh") == NULL && prosody_module(section, "websocket") == NULL)
 		note(SUPPLY, "the plugin websocket, for the web client");
