@@ -21,6 +21,7 @@
 #define BUCKET_BITS 12
 #define SHARE_PARTS 16 /* a sender's share is this part of the queue */
 #define SHARE_MAX (1 << 20)
+#define ROWS_PER_MESSAGE 4
 /* Shortages. That of a long queue is its lag, between these. */
 #define CROWDED_MS 100
 #define LONG_MS 1000
@@ -41,6 +42,8 @@ struct added {
 static struct added added[1 << BUCKET_BITS];
 static _Atomic uint32_t crowded_times;
 static _Atomic int64_t expected;
+/* What has been admitted since the reserve was used up. */
+static _Atomic int64_t beyond_reserve;
 
 static size_t place_of(uint64_t sender)
 {
@@ -79,12 +82,26 @@ void mk_admission_note_login(uint64_t account)
 	}
 }
 
+/* Messages that were under way when the queue became full may use up the reserve. Those who have stayed within
+ * their shares still get as much room. */
+static bool take_reserve(size_t bytes)
+{
+	if (mk_append_has_reserve()) {
+		beyond_reserve = 0;
+		return true;
+	}
+	if (beyond_reserve >= mk_append_limit() / 4)
+		return false;
+	beyond_reserve += ROWS_PER_MESSAGE * mk_append_weight(bytes);
+	return true;
+}
+
 static bool is_within_share(uint64_t sender, size_t bytes, bool is_message)
 {
 	const struct added *a = added_by(sender);
 	const int64_t part = mk_append_limit() / SHARE_PARTS, share = part < SHARE_MAX ? part : SHARE_MAX;
 
-	return is_message ? a->bytes + (int64_t)bytes < share && mk_append_has_reserve()
+	return is_message ? a->bytes + (int64_t)bytes < share && take_reserve(bytes)
 			  : a->bytes - a->at_login < share;
 }
 
@@ -164,7 +181,7 @@ static bool has_room(uint64_t sender, size_t bytes, bool is_message, uint32_t mo
 	if (!has)
 		mk_metric_bump(mk_append_metric_held_back, 1);
 	else if (is_message && sender != mk_cause) /* or else its rows are charged */
-		mk_admission_charge(sender, bytes);
+		mk_admission_charge(sender, ROWS_PER_MESSAGE * (size_t)mk_append_weight(bytes));
 	return has;
 }
 
