@@ -344,10 +344,14 @@ static void send_copies(const struct mk_ev_stanza *ev, struct mk_stanza *s, cons
 void mk_send_to_members(const struct mk_ev_stanza *ev, struct mk_stanza **s, const struct mk_jid *const *to,
 	uint32_t n)
 {
+	/* No account has caused what comes from a component or another server, so the room pays. */
+	const uint64_t cause = mk_cause_swap(mk_cause != 0 ? mk_cause : (*s)->from->bare_hash);
+
 	if (n != 0 && mk_stanza_storable(*s))
 		send_copies(ev, *s, to, n);
 	else if (n != 0)
 		send_unstored(*s, to, n);
+	mk_cause_swap(cause);
 	mk_stanza_unref(s);
 }
 

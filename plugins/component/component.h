@@ -96,6 +96,7 @@ struct conn {
 	size_t waiting_bytes;          /* with the pushes that wait for those   */
 	size_t written;                /* bytes since the output queue was last checked */
 	unsigned posted;               /* stanzas that this worker has posted to itself, still on their way */
+	int64_t sending_bytes;         /* of messages for users that their homes have not answered */
 	bool is_full;                  /* it takes no more for now              */
 	unsigned passed;               /* stanzas since TCP's acknowledgements were checked */
 	struct mk_timer *look;         /* for the next such check               */
@@ -146,7 +147,7 @@ void sasl_element(struct conn *c, const struct mk_elem *e);
 /* Tells the component at host its privileges, if it has any. */
 void privilege_tell(struct conn *c, const struct mk_jid *host, const struct host_settings *s);
 /* If s, from a component, needs a privilege: handles it and returns true. */
-bool privilege_takes(struct mk_inst *i, struct mk_stanza *s);
+bool privilege_takes(struct conn *c, struct mk_stanza *s);
 int privilege_start(struct mk_inst *i);
 /* Validates an entry of the setting `iq`. */
 bool privilege_grant_ok(const char *text);

@@ -381,7 +381,7 @@ static void on_stanza(struct conn *c, const struct mk_elem *e)
 			return;
 		}
 		answer_bad(c->stream, e, "'from' is not an address of this component.");
-	} else if (!privilege_takes(c->inst, s)) {
+	} else if (!privilege_takes(c, s)) {
 		mk_send(&s);
 		return;
 	}

@@ -405,7 +405,19 @@ static void send_at_home(struct mk_inst *i, const struct mk_cluster_msg *m, stru
 	mk_jid_unref(&actor);
 }
 
-struct sending { struct mk_stanza *request, *message; };
+struct sending { struct conn *conn; struct mk_stanza *request, *message; int64_t bytes; };
+enum { SENDING_MAX = 256 << 10 };
+
+/* The core can't count messages on their way to a user's home, so the component waits for them here. */
+static void count_sending(const struct sending *x, int sign)
+{
+	struct conn *c = x->conn;
+	const bool was_paused = c->sending_bytes > SENDING_MAX;
+
+	c->sending_bytes += sign * x->bytes;
+	if (c->stream != NULL && was_paused != (c->sending_bytes > SENDING_MAX))
+		(was_paused ? mk_link_resume : mk_link_pause)(mk_xmlstream_link(c->stream));
+}
 
 static void home_has_sent(struct mk_inst *, const struct mk_cluster_reply *reply, size_t n, void *data)
 {
@@ -425,27 +437,32 @@ static void home_has_sent(struct mk_inst *, const struct mk_cluster_reply *reply
 			reply->bytes.n == 1 ? NULL
 			: mk_arena_strndup(mk_turn_arena(), reply->bytes.p + 1, reply->bytes.n - 1));
 	}
+	count_sending(x, -1);
+	conn_unref(&x->conn);
 	mk_stanza_unref(&x->message);
 	mk_stanza_unref(&x->request);
 	mk_free(x);
 }
 
 /* Takes message, which is from a user's bare address. */
-static void send_for_user(struct mk_inst *i, struct mk_stanza *request, struct mk_stanza *message)
+static void send_for_user(struct conn *c, struct mk_stanza *request, struct mk_stanza *message)
 {
 	struct mk_arena *a = mk_arena_new();
 	struct mk_elem *e = mk_elem_copy(a, mk_stanza_elem(message));
 	struct sending *x = mk_alloc(sizeof *x);
 
-	*x = (struct sending){ mk_stanza_ref(request), message };
 	set_actor(e, request);
-	mk_region_ask(i, &(struct mk_cluster_msg){ .size = sizeof(struct mk_cluster_msg), .version = 1,
-		.name = SEND, .node = MK_CLUSTER_HOME, .about = mk_stanza_from(message),
-		.bytes = mk_elem_write(a, e) }, TIME_FOR_HOME, home_has_sent, x);
+	const struct mk_str bytes = mk_elem_write(a, e);
+
+	*x = (struct sending){ conn_ref(c), mk_stanza_ref(request), message, (int64_t)bytes.n };
+	count_sending(x, 1);
+	mk_region_ask(c->inst, &(struct mk_cluster_msg){ .size = sizeof(struct mk_cluster_msg), .version = 1,
+		.name = SEND, .node = MK_CLUSTER_HOME, .about = mk_stanza_from(message), .bytes = bytes },
+		TIME_FOR_HOME, home_has_sent, x);
 	mk_arena_free(&a);
 }
 
-static void on_message(struct mk_inst *i, struct mk_stanza *s, const struct host_settings *h,
+static void on_message(struct conn *c, struct mk_stanza *s, const struct host_settings *h,
 	const struct mk_elem *privilege)
 {
 	const struct mk_elem *forwarded = mk_elem_child(privilege, "forwarded", NS_FORWARD);
@@ -461,7 +478,7 @@ static void on_message(struct mk_inst *i, struct mk_stanza *s, const struct host
 	    mk_jid_is_bare(mk_stanza_from(m)) &&
 	    mk_str_eq(mk_jid_domain(mk_stanza_from(m)), mk_jid_domain(mk_stanza_to(s)))) {
 		if (mk_jid_local(mk_stanza_from(m)).n != 0)
-			send_for_user(i, s, m);
+			send_for_user(c, s, m);
 		else
 			mk_send(&m);
 		return;
@@ -479,8 +496,9 @@ int privilege_start(struct mk_inst *i)
 	return r < 0 ? r : mk_cluster_handle(i, SEND, 1, send_at_home);
 }
 
-bool privilege_takes(struct mk_inst *i, struct mk_stanza *s)
+bool privilege_takes(struct conn *c, struct mk_stanza *s)
 {
+	struct mk_inst *i = c->inst;
 	const struct mk_jid *to = mk_stanza_to(s);
 	const struct mk_elem *payload = mk_elem_first(mk_stanza_elem(s));
 	bool is_set = mk_stanza_type(s) == MK_TYPE_SET, is_get = mk_stanza_type(s) == MK_TYPE_GET;
@@ -505,7 +523,7 @@ bool privilege_takes(struct mk_inst *i, struct mk_stanza *s)
 		h = (struct host_settings){ 0 };
 	mk_jid_unref(&host);
 	if (mk_stanza_kind(s) == MK_MESSAGE)
-		on_message(i, s, &h, payload);
+		on_message(c, s, &h, payload);
 	else
 		on_iq(i, s, &h, is_set ? SET : GET);
 	return true;

@@ -41,20 +41,8 @@ SHARES = 61
 # Faults that are not mended: the cells, the rule and what it may report there, and a cell that shows it.
 # All else holds in these cells, too. test_stress_an_open_fault_is_still_there fails when one is mended.
 OPEN_FAULTS = {
-    "a sender who is alone gets all job threads, and they wait for the lock": (
-        ("chat-*:locked-table:*", "*:locked-table:group", "*:full-journal:group"),
-        {"quiet": {"delivery", "login"}}, "chat-send:locked-table:large"),
-    "each member of a group has a turn at the webhook before a quiet user's next event": (
-        ("*:slow-webhook:group",), {"quiet": {"event"}, "recovery": {"event"}}, "tcp:slow-webhook:group"),
-    "another server or region fills the reserve of the queue": (
-        ("server:locked-table:*", "region:locked-table:*"),
-        {"quiet": {"acknowledgement", "delivery"}}, "server:locked-table:small"),
     "large texts by the chat API take too much memory if their recipient does not read": (
         ("chat-send:unread:large",), {"memory": {"heap"}}, "chat-send:unread:large"),
-    "a component that writes for a user is read on when the queue is full": (
-        ("component-as-user:locked-table:large",),
-        {"quiet": {"acknowledgement", "delivery"}, "memory": {"heap"}},
-        "component-as-user:locked-table:large"),
 }
 
 
