@@ -416,14 +416,6 @@ void mk_conn_send(struct mk_conn *c, const void *p, size_t n)
 	write_soon(c);
 }
 
-void mk_conn_send_shared(struct mk_conn *c, struct mk_shared *s)
-{
-	if (!may_queue(c, s->n))
-		return;
-	mk_out_share(&c->out, s);
-	write_soon(c);
-}
-
 void mk_conn_flush(struct mk_conn *c)
 {
 	mk_assert(c->worker == mk_self->index);

@@ -121,9 +121,6 @@ void mk_conn_limit(struct mk_conn *c, uint32_t rate, uint32_t burst);
 /* Bytes to the peer, copied; written at the end of the turn. Nothing happens
  * on a connection that is broken or closing. */
 void mk_conn_send(struct mk_conn *c, const void *p, size_t n);
-/* The same for many; small ones are copied, big ones referenced (a reference
- * of our own is taken). */
-void mk_conn_send_shared(struct mk_conn *c, struct mk_shared *s);
 /* While this is set, what is sent may leave some turns later, if many connections have such output. */
 static inline void mk_conn_may_wait(struct mk_conn *c, bool may) { c->may_wait = may; }
 /* Whether input has come that data() has not got yet. It may cost a system call. */

@@ -449,17 +449,11 @@ static void do_send_long(struct end *e, const void *arg)
 	const char *p = arg;
 	size_t at = 0, step = 1;
 
-	/* Copies of all sizes, and shared pieces between them. */
+	/* Pieces of all sizes. */
 	while (at < LONG) {
 		size_t n = step < LONG - at ? step : LONG - at;
 
-		if (step % 3 == 0) {
-			struct mk_shared *s = mk_shared_new(p + at, n);
-			mk_conn_send_shared(&e->conn, s);
-			mk_shared_unref(&s);
-		} else {
-			mk_conn_send(&e->conn, p + at, n);
-		}
+		mk_conn_send(&e->conn, p + at, n);
 		at += n;
 		step = step * 5 % 39979 + 1;
 	}

@@ -10,13 +10,12 @@
 #include "loop/watch.h"
 #include "base/ban.h"
 
-enum { TINY, SMALL, BIG, KINDS, FOREIGN = KINDS };     /* FOREIGN: the bytes are shared */
+enum { TINY, SMALL, BIG, KINDS };
 
 struct mk_out_block {
 	struct mk_out_block *next;
 	struct mk_out_block *last;     /* of the queue; in its head only        */
 	const char *p;                 /* first byte not written yet            */
-	struct mk_shared *shared;
 	uint32_t n;                    /* bytes from p                          */
 	uint32_t room;                 /* free bytes after the data             */
 	int kind;
@@ -27,8 +26,6 @@ struct mk_out_block {
 static const struct { uint32_t bytes; unsigned cached; } kinds[KINDS] = {
 	[TINY] = { 1024, 1024 }, [SMALL] = { 4096, 64 }, [BIG] = { 16384, 16 },
 };
-/* Up to this many bytes a copy is cheaper than a block and a counter. */
-#define COPY_BELOW 1024
 #define PREFETCH_MAX 1024
 
 struct block_cache {
@@ -94,10 +91,7 @@ static struct mk_out_block *block_new(int kind)
 	struct block_cache *b = block_cache();
 	struct mk_out_block *o;
 
-	if (kind == FOREIGN) {
-		o = raw_alloc(sizeof *o);
-		o->room = 0;
-	} else if (b->free[kind] != NULL) {
+	if (b->free[kind] != NULL) {
 		o = b->free[kind];
 		b->free[kind] = o->next;
 		b->count[kind]--;
@@ -105,13 +99,11 @@ static struct mk_out_block *block_new(int kind)
 	} else {
 		o = raw_alloc(kinds[kind].bytes);
 	}
-	if (kind != FOREIGN)
-		o->room = kinds[kind].bytes - sizeof *o;
+	o->room = kinds[kind].bytes - sizeof *o;
 	o->kind = kind;
 	o->next = NULL;
 	o->p = o->bytes;
 	o->n = 0;
-	o->shared = NULL;
 	return o;
 }
 
@@ -119,9 +111,7 @@ static void block_free(struct mk_out_block *o)
 {
 	struct block_cache *b = block_cache();
 
-	if (o->kind == FOREIGN)
-		mk_shared_unref(&o->shared);
-	if (o->kind == FOREIGN || b->count[o->kind] >= kinds[o->kind].cached) {
+	if (b->count[o->kind] >= kinds[o->kind].cached) {
 		free(o);
 		return;
 	}
@@ -194,22 +184,6 @@ void mk_out_copy(struct mk_out *out, const char *p, size_t n)
 		if (o->n > part && part <= o->room && part <= PREFETCH_MAX)
 			mk_prefetch(o->p + o->n, part);
 	}
-}
-
-void mk_out_share(struct mk_out *out, struct mk_shared *s)
-{
-	struct mk_out_block *o;
-
-	if (s->n < COPY_BELOW) {
-		mk_out_copy(out, s->bytes, s->n);
-		return;
-	}
-	o = block_new(FOREIGN);
-	o->shared = mk_shared_ref(s);
-	o->p = s->bytes;
-	o->n = s->n;
-	push(out, o);
-	out->bytes += s->n;
 }
 
 void mk_out_consume(struct mk_out *out, size_t n)

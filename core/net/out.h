@@ -20,8 +20,6 @@ struct mk_out {
 };
 
 void mk_out_copy(struct mk_out *out, const char *p, size_t n);
-/* Appends s by taking a reference, or by copying it if it is small. */
-void mk_out_share(struct mk_out *out, struct mk_shared *s);
 /* Removes the first n bytes, after they were written. */
 void mk_out_consume(struct mk_out *out, size_t n);
 void mk_out_drop(struct mk_out *out);

@@ -28,7 +28,7 @@ struct slot {
 	struct curl_slist *headers;
 	size_t body_offset;
 	bool was_sent;                 /* to any host                           */
-	struct mk_buf answer, answer_headers;
+	struct mk_buf answer;
 	char error[CURL_ERROR_SIZE];
 };
 
@@ -128,8 +128,6 @@ static bool handle_open(struct remote_http *h, struct slot *s)
 	curl_easy_setopt(e, CURLOPT_ERRORBUFFER, s->error);
 	curl_easy_setopt(e, CURLOPT_WRITEFUNCTION, on_receive);
 	curl_easy_setopt(e, CURLOPT_WRITEDATA, &s->answer);
-	curl_easy_setopt(e, CURLOPT_HEADERFUNCTION, on_receive);
-	curl_easy_setopt(e, CURLOPT_HEADERDATA, &s->answer_headers);
 	curl_easy_setopt(e, CURLOPT_READFUNCTION, on_send);
 	curl_easy_setopt(e, CURLOPT_READDATA, s);
 	curl_easy_setopt(e, CURLOPT_SEEKFUNCTION, on_rewind);
@@ -173,7 +171,7 @@ static bool send_to_next_host(struct remote_http *h, struct slot *s)
 	if (!remote_hosts_next(h->hosts, &s->try))
 		return false;
 	q->host = s->try.address->text;
-	s->body_offset = s->answer.n = s->answer_headers.n = 0;
+	s->body_offset = s->answer.n = 0;
 	s->error[0] = '\0';
 	curl_easy_setopt(s->handle, CURLOPT_URL, mk_arena_printf(h->arena, "%s://%s%s",
 		mk_tls_for(h->conf->tls, s->try.address->name) == MK_TLS_DISABLE ? "http" : "https", q->host,
@@ -185,7 +183,6 @@ static void slot_release(struct slot *s)
 {
 	curl_slist_free_all(s->headers);
 	mk_free(s->answer.p);
-	mk_free(s->answer_headers.p);
 	*s = (struct slot){ .handle = s->handle };
 }
 
@@ -248,7 +245,6 @@ static bool finish(struct remote_http *h, struct slot *s, CURLcode code)
 	q->status = code == CURLE_OK ? (int)status : 0;
 	q->is_misconfigured = is_certificate_error(code);
 	q->answer = code == CURLE_OK ? keep(h->arena, &s->answer) : MK_STR("");
-	q->answer_headers = code == CURLE_OK ? keep(h->arena, &s->answer_headers) : MK_STR("");
 	q->reason = code == CURLE_OK ? ""
 		: code == CURLE_SEND_FAIL_REWIND ? "the connection was closed without an answer"
 		: code == CURLE_WRITE_ERROR ? "the answer is too long"
@@ -294,19 +290,4 @@ void remote_http_run(struct remote_http *h, struct remote_request *q, size_t n, 
 			poll(NULL, 0, PAUSE_MS);
 	}
 	h->arena = NULL;
-}
-
-struct mk_str remote_header(const struct remote_request *q, const char *name)
-{
-	size_t n = strlen(name);
-
-	for (const char *line = q->answer_headers.p; line != NULL; line = strchr(line, '\n')) {
-		line += *line == '\n';
-		if (strncasecmp(line, name, n) == 0 && line[n] == ':') {
-			line += n + 1;
-			line += strspn(line, " \t");
-			return (struct mk_str){ line, strcspn(line, "\r\n") };
-		}
-	}
-	return MK_STR_NONE;
 }

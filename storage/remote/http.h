@@ -34,7 +34,6 @@ struct remote_request {
 	enum remote_outcome outcome;
 	int status;                    /* 0 unless REMOTE_ANSWERED              */
 	struct mk_str answer;          /* the body, followed by a NUL           */
-	struct mk_str answer_headers;  /* lines, for remote_header              */
 	const char *host;              /* NAME:PORT that was tried last         */
 	const char *reason;            /* why there is no answer; otherwise ""  */
 	bool is_misconfigured;         /* no answer because of a certificate: waiting will not help */
@@ -51,9 +50,6 @@ void remote_http_free(struct remote_http **h);
 /* Runs n requests, REMOTE_IN_FLIGHT at a time and in no order, and returns when each has its result. The
  * setting timeout applies to each request at each host. Redirects and proxies are not used. */
 void remote_http_run(struct remote_http *h, struct remote_request *q, size_t n, struct mk_arena *a);
-
-/* The value of the answer's first header of this name, in any case; p is NULL if there is none. */
-struct mk_str remote_header(const struct remote_request *q, const char *name);
 
 /* The status of a request that failed. A write is UNCERTAIN after silence and after a status from 500 on. */
 static inline enum mk_store_status remote_failure(const struct remote_request *q, bool is_write)

@@ -43,7 +43,7 @@ static bool serve_request(struct server *s, int fd)
 		return false;
 	if (strstr(text, " /silent ") != NULL)
 		return true;
-	n = (size_t)snprintf(answer, sizeof answer, "HTTP/1.1 %d X\r\nX-Name:  value\r\nContent-Length: %zu"
+	n = (size_t)snprintf(answer, sizeof answer, "HTTP/1.1 %d X\r\nContent-Length: %zu"
 		"\r\n\r\n%s", strstr(text, " /busy ") != NULL ? 503 : 200, n, text);
 	return send(fd, answer, n, MSG_NOSIGNAL) == (ssize_t)n;
 }
@@ -147,8 +147,6 @@ static void test_many_requests_get_their_own_answers(void **)
 		assert_non_null(strstr(q[k].answer.p, mk_arena_printf(arena, "%s %s ", q[k].method, q[k].path)));
 		assert_non_null(strstr(q[k].answer.p, "Authorization: Basic YW5uOnNlY3JldA=="));
 	}
-	assert_true(mk_str_eqz(remote_header(&q[0], "x-name"), "value"));
-	assert_null(remote_header(&q[0], "x").p);
 	assert_int_equal(servers[0].requests, 25);
 }
 
