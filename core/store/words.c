@@ -206,6 +206,7 @@ struct mk_str mk_words_fold(struct mk_arena *a, struct mk_str text)
 {
 	struct mk_buf b = { 0 };
 
+	mk_buf_grow(&b, text.n);
 	for (size_t at = 0; at < text.n;) {
 		struct character c = character_at(text, at);
 		struct mk_jid *j = NULL;

@@ -87,7 +87,7 @@ static const char *compile_action(struct mk_arena *a, const struct rule_conf *c,
 		return c->rate == 0 ? "the action limit needs a rate" : "only the action limit takes a rate";
 	if ((c->error != NULL || c->message != NULL) && c->action != BOUNCE && c->action != LIMIT)
 		return "only the actions bounce and limit take an error or a message";
-	for (r->error = 1; r->error < MK_ERR_LAST_; r->error++)
+	for (r->error = 1; r->error != MK_ERR_LAST_; r->error++)
 		if (mk_streq(condition, conditions[r->error]))
 			return NULL;
 	return mk_arena_printf(a, "'%s' is not a stanza error of RFC 6120, such as forbidden", condition);

@@ -25,7 +25,8 @@ def s():
 
 def load(s, users):
     with open(s.path("in.xml"), "w") as f:
-        f.write("<server-data xmlns='urn:xmpp:pie:0'><host jid='%s'>%s</host></server-data>" % (DOMAIN, users))
+        f.write("<server-data xmlns='urn:xmpp:pie:0'><host jid='%s'>%s</host></server-data>"
+                % (DOMAIN, users))
     s.ctl("account", "import", s.path("in.xml"))
 
 
