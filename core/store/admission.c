@@ -82,8 +82,8 @@ void mk_admission_note_login(uint64_t account)
 	}
 }
 
-/* Messages that were under way when the queue became full may use up the reserve. Those who have stayed within
- * their shares still get as much room. */
+/* Messages that were under way when the queue became full may use up the reserve. Those who have stayed
+ * within their shares still get as much room. */
 static bool take_reserve(size_t bytes)
 {
 	if (mk_append_has_reserve()) {
