@@ -29,21 +29,28 @@ struct dialect {
 	const char *instant;           /* a TIMESTAMP as text, whatever the session's time zone */
 	const char *quoted;            /* the name of a table                   */
 };
-#define CATALOG(schema) .columns = "information_schema.columns WHERE table_schema = " schema, \
-	.tables = "information_schema.tables WHERE table_type = 'BASE TABLE' AND table_schema = " schema
+#define LISTED(schema) "information_schema.tables WHERE table_type = 'BASE TABLE' AND table_schema = " schema
+/* information_schema hides a table that the role may not read, which would then pass for absent. */
+#define PGSQL_COLUMNS "(SELECT relname table_name, attname column_name, " \
+	"format_type(atttypid, NULL) data_type FROM pg_class t JOIN pg_attribute ON attrelid = t.oid " \
+	"JOIN pg_namespace s ON s.oid = relnamespace WHERE relkind IN ('r', 'p', 'v', 'f') AND attnum > 0 " \
+	"AND NOT attisdropped AND nspname = ANY (current_schemas(false))) c"
 #define SQLITE_TABLES "(SELECT name table_name FROM sqlite_master WHERE type = 'table' " \
 	"AND name NOT GLOB 'sqlite_*')"
 static const struct dialect pgsql = {
 	.ordered = "(%s) COLLATE \"C\"", .local = "split_part(%s, '@', 1)", .host = "split_part(%s, '@', 2)",
 	.joined = "string_agg(%s, chr(1))", .list = "string_agg(%s, ',')", .hex = "encode(%s, 'hex')",
-	.nothing = "''::text", CATALOG("ANY (current_schemas(false))"), .quoted = "\"%s\"",
+	.nothing = "''::text", .columns = PGSQL_COLUMNS,
+	.tables = LISTED("ANY (current_schemas(false))"), .quoted = "\"%s\"",
 	.instant = "to_char(%s, 'YYYYMMDDHH24MISSUS')",
 	.text_hex = "encode(convert_to(%s, 'UTF8'), 'hex')",
 };
 static const struct dialect mysql = {
 	.ordered = "CONVERT(%s USING utf8mb4) COLLATE utf8mb4_bin", .local = "SUBSTRING_INDEX(%s, '@', 1)",
 	.host = "SUBSTRING_INDEX(%s, '@', -1)", .joined = "GROUP_CONCAT(%s SEPARATOR '\x01')",
-	.list = "GROUP_CONCAT(%s SEPARATOR ',')", .hex = "HEX(%s)", .nothing = "''", CATALOG("DATABASE()"),
+	.list = "GROUP_CONCAT(%s SEPARATOR ',')", .hex = "HEX(%s)", .nothing = "''",
+	.columns = "information_schema.columns WHERE table_schema = DATABASE()",
+	.tables = LISTED("DATABASE()"),
 	.quoted = "`%s`", .text_hex = "HEX(%s)", .instant = "UNIX_TIMESTAMP(%s)",
 };
 static const struct dialect sqlite = {

@@ -1,9 +1,11 @@
 """Who could not log in at the old server can't after an import, and the report says so."""
 
+import contextlib
+
 import pytest
 
 from mk import Account, AuthFailed, to_str
-from support.convert import DOMAIN, MONGOOSEIM, ROOMS, database  # noqa: F401
+from support.convert import DOMAIN, MONGOOSEIM, ROOMS, PgSql, database  # noqa: F401
 from support.convert_dump import dump, jid, leaf, passwd, xmlel
 from support.portable import HEAD, rows
 
@@ -84,6 +86,25 @@ def test_on_the_blocklist_of_mongooseim(database, server, gets_in):  # noqa: F81
         INSERT INTO blocklist VALUES ('bo', '{0}', 'spam'), ('cy', '{0}', NULL);""".format(DOMAIN))
     assert rows(server.ctl_json("import", database.address()))[SUSPENDED] == 2
     assert [gets_in(user) for user in ("ann", "bo", "cy")] == [True, False, False]
+
+
+def test_a_table_that_the_role_may_not_read(server, gets_in):
+    with contextlib.closing(PgSql()) as db:
+        db.run_sql(MONGOOSEIM.replace("BYTES", "bytea") + """
+            CREATE ROLE reader LOGIN; GRANT SELECT ON ALL TABLES IN SCHEMA public TO reader;
+            CREATE TABLE blocklist (luser varchar(250), lserver varchar(250), reason text);
+            CREATE TABLE payroll (amount int);
+            INSERT INTO users (server, username, password) VALUES ('{0}', 'ann', 'secret'),
+              ('{0}', 'bo', 'secret');
+            INSERT INTO blocklist VALUES ('bo', '{0}', 'spam');""".format(DOMAIN))
+        source = db.address().replace("user=test", "user=reader")
+        refused = server.ctl("import", source, check=False)
+        assert refused.returncode == 1 and "blocklist" in refused.stderr
+        assert not gets_in("bo")
+        # Another program's table does not matter.
+        db.run_sql("GRANT SELECT ON blocklist TO reader")
+        assert rows(server.ctl_json("import", source))[SUSPENDED] == 1
+        assert (gets_in("ann"), gets_in("bo")) == (True, False)
 
 
 @pytest.mark.parametrize("command", [["import"], ["account", "import"]])
