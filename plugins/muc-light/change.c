@@ -274,6 +274,9 @@ static int affiliate(struct mk_inst *i, struct mk_store *st, const struct wish *
 	err = drop_unwilling(i, st, w, &o->changes);
 	if (err < 0)
 		return err;
+	if (w->must_add && o->changes.n == 0)
+		return refuse(o, MK_ERR_BAD_REQUEST,
+			"The user is in too many rooms, or has blocked this one");
 	rules.promotes |= w->by == NULL;       /* an account that is removed goes in any case */
 	why = affs_settle(now, &o->changes, &rules, version, &after);
 	if (why != NULL)

@@ -8,6 +8,7 @@
 #include "../lib/command-results/command_results.h"
 #include "workarounds.h"
 
+#include <meerkat/address_state.h>
 #include <meerkat/carry.h>
 #include <meerkat/cursor.h>
 #include <meerkat/rights.h>
@@ -374,7 +375,13 @@ COMMAND(affiliation, "muc-light affiliation",
 			return mk_cmd_fail(c, -MK_EINVAL, "an affiliation must be owner, member or none");
 		if (mk_jid_local(jid).n == 0 || mk_claim_is_of(i, jid))
 			return mk_cmd_fail(c, -MK_EJID, "%s is not the address of a user", mk_jid_full(jid));
+		/* Whoever got that name later would be a member. */
+		if (is != AFF_NONE && mk_domain_type(jid) != NULL &&
+		    (err = mk_address_has_owner(st, jid)) <= 0)
+			return err < 0 ? cmd_storage_error(c, err)
+				: mk_cmd_fail(c, -MK_ENOENT, "%s: no such account", mk_jid_full(jid));
 		w = wish_of(c, AFFILIATE);
+		w.must_add = true;
 		bare = mk_jid_to_bare(jid);
 		affs_add(&w.affs, bare, is, 0);
 		mk_jid_unref(&bare);

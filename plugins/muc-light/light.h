@@ -109,6 +109,7 @@ struct wish {
 	const struct mk_elem *config;  /* CREATE: or NULL; CONFIGURE            */
 	struct affs affs;              /* CREATE, AFFILIATE: the requested affiliations */
 	bool is_by_api;                /* CREATE: no XMPP client has asked      */
+	bool must_add;                 /* AFFILIATE: fail if its one user is left out */
 	bool is_account_removal;       /* AFFILIATE: why its one user leaves    */
 };
 void wish_clear(struct wish *w);

@@ -286,6 +286,22 @@ def test_limits(make_server, connect):
     assert ("modify", "policy-violation") in [error(m) for m in answers]
 
 
+def test_a_command_that_can_not_add_a_member_fails(make_server, connect):
+    light = with_(make_server, connect, rooms_per_user=1)
+    alice, bob, carol = light.people(3)
+    room = light.room(alice)
+    light.room(bob)
+
+    def add(jid):
+        return light.server.request("muc-light affiliation", room=room.jid, jid=jid, affiliation="member")
+
+    assert "too many rooms" in add(bob.bare)["error"]
+    assert "no such account" in add("mistyped@" + light.server.domain)["error"]
+    assert "error" not in add(carol.bare) and "error" not in add("guest@elsewhere.example")
+    members = light.server.command("muc-light affiliation", room=room.jid)["rows"]
+    assert {m["jid"] for m in members} == {alice.bare, carol.bare, "guest@elsewhere.example"}
+
+
 def test_equal_occupants_and_several_owners(make_server, connect):
     light = with_(make_server, connect, equal_occupants=True, blocking=False)
     alice, bob = light.people(2)
