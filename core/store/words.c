@@ -187,6 +187,7 @@ struct mk_str mk_words_to_find(struct mk_arena *a, struct mk_str query)
 	struct mk_buf b = { 0 };
 	unsigned unspaced = 0;
 
+	mk_buf_grow(&b, query.n);
 	for (size_t at = 0; at < query.n;) {
 		struct character c = character_at(query, at);
 

@@ -11,6 +11,7 @@
 #include <meerkat/address_state.h>
 #include <meerkat/carry.h>
 #include <meerkat/cursor.h>
+#include <meerkat/region.h>
 #include <meerkat/rights.h>
 #include <meerkat/row_filter.h>
 #include <strings.h>
@@ -356,6 +357,18 @@ COMMAND(info, "muc-light info", "GET /light-rooms/{room}",
 	return 0;
 }
 
+/* Whoever got an unused name later would be a member. */
+static int check_member(struct mk_cmd *c, struct mk_store *st, const struct mk_jid *user)
+{
+	if (mk_domain_type(user) == NULL || mk_region_is_remote(user))
+		return 0;
+	const enum mk_address_state state = mk_address_state(st, user);
+
+	if (state == MK_ADDRESS_IS_UNUSED)
+		return mk_cmd_fail(c, -MK_ENOENT, "%s: no such account", mk_jid_full(user));
+	return state == MK_ADDRESS_IS_UNDECIDED ? cmd_no_storage(c) : 0;
+}
+
 static const struct mk_arg affil_args[] = { ROOM_ARG,
 	{ "jid", MK_ARG_JID | MK_ARG_ANYBODY, true, "the user whose affiliation to change" },
 	{ "affiliation", MK_ARG_TEXT, true, "owner, member, or none, which removes the user" }, { 0 } };
@@ -375,11 +388,8 @@ COMMAND(affiliation, "muc-light affiliation",
 			return mk_cmd_fail(c, -MK_EINVAL, "an affiliation must be owner, member or none");
 		if (mk_jid_local(jid).n == 0 || mk_claim_is_of(i, jid))
 			return mk_cmd_fail(c, -MK_EJID, "%s is not the address of a user", mk_jid_full(jid));
-		/* Whoever got that name later would be a member. */
-		if (is != AFF_NONE && mk_domain_type(jid) != NULL &&
-		    (err = mk_address_has_owner(st, jid)) <= 0)
-			return err < 0 ? cmd_storage_error(c, err)
-				: mk_cmd_fail(c, -MK_ENOENT, "%s: no such account", mk_jid_full(jid));
+		if (is != AFF_NONE && (err = check_member(c, st, jid)) < 0)
+			return err;
 		w = wish_of(c, AFFILIATE);
 		w.must_add = true;
 		bare = mk_jid_to_bare(jid);
