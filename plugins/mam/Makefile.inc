@@ -24,5 +24,5 @@ plugins_mam_mam_test_SOURCES = plugins/mam/mam_test.c plugins/mam/archive.c \
 plugins_mam_mam_test_SOURCES += plugins/mam/workarounds.c
 plugins_mam_mam_test_CPPFLAGS = $(TEST_CPPFLAGS)
 plugins_mam_mam_test_CFLAGS = $(TEST_CFLAGS)
-plugins_mam_mam_test_LDADD = $(TEST_LIBS)
+plugins_mam_mam_test_LDADD = libcluster.a $(TEST_LIBS)
 endif
