@@ -18,8 +18,9 @@ static const struct mk_conf_item items[] = {
 static const struct mk_conf_schema schema = MK_CONF_SCHEMA(struct moderate_conf, items);
 
 static enum mk_verdict on_response(struct mk_inst *i, struct mk_ev_stanza *ev,
-	const struct mk_http_client_response *res, void *)
+	const struct mk_http_client_response *res, void *data)
 {
+	(void)data;
 	if (res->error == 0 && res->status == 200)
 		return MK_NEXT;
 	if (res->error == 0 && res->status == 403)

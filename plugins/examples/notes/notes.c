@@ -82,13 +82,14 @@ static int add_note(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 	return mk_put(st, &note_table, row, MK_ANY) == MK_STORE_OK ? 0 : -MK_EIO;
 }
 
-static int delete_note(struct mk_inst *, struct mk_iq_req *r, struct mk_store *st)
+static int delete_note(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 {
 	const struct mk_jid *owner = mk_iq_to(r);
 	struct mk_value key[3] = { mk_text(mk_jid_domain(owner)), mk_text(mk_jid_local(owner)) };
 	enum mk_store_status status;
 	int64_t id;
 
+	(void)i;
 	if (mk_parse_int(mk_strz(mk_elem_attr(mk_iq_payload(r), "delete")), 0, INT64_MAX, &id) < 0)
 		return -MK_ENOENT;
 	key[NOTE_ID] = mk_int(id);
@@ -106,10 +107,11 @@ static void on_written(struct mk_inst *i, struct mk_iq_req *r, int err)
 		mk_iq_error(r, MK_ERR_ITEM_NOT_FOUND, NULL);
 }
 
-static enum mk_verdict on_set(struct mk_inst *, struct mk_iq_req *r)
+static enum mk_verdict on_set(struct mk_inst *i, struct mk_iq_req *r)
 {
 	size_t bytes = mk_elem_text(mk_iq_payload(r)).n;
 
+	(void)i;
 	if (mk_elem_attr(mk_iq_payload(r), "delete") != NULL)
 		return mk_iq_job_then(r, delete_note, on_written);
 	if (bytes > 0 && bytes <= TEXT_MAX)
@@ -136,7 +138,7 @@ static bool is_from_owner(const struct mk_iq_req *r)
 	return mk_jid_bare_eq(mk_iq_from(r), mk_iq_to(r));
 }
 
-static int read_notes(struct mk_inst *, struct mk_iq_req *r, struct mk_store *st)
+static int read_notes(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 {
 	/* The key of a reader. Its first two values are also the partition of the notes. */
 	const struct mk_value key[] = {
@@ -150,6 +152,7 @@ static int read_notes(struct mk_inst *, struct mk_iq_req *r, struct mk_store *st
 	struct mk_row reader;
 	struct mk_rows rows;
 
+	(void)i;
 	if (!is_from_owner(r) && (status = mk_get(st, &reader_table, key, &reader)) != MK_STORE_OK)
 		return status == MK_STORE_NOTFOUND ? -MK_EPERM : -MK_EIO;
 	if (mk_query(st, &note_table, key, &range, &rows) != MK_STORE_OK)
@@ -217,7 +220,7 @@ static const struct mk_iq get_iq = {
 	.fn = on_get,
 };
 
-static int run_share(struct mk_inst *, struct mk_cmd *c, struct mk_store *st)
+static int run_share(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 {
 	const struct mk_jid *owner = mk_cmd_arg_account(c, "owner", st);
 	const struct mk_jid *reader = owner != NULL ? mk_cmd_arg_account(c, "reader", st) : NULL;
@@ -225,6 +228,7 @@ static int run_share(struct mk_inst *, struct mk_cmd *c, struct mk_store *st)
 	enum mk_store_status status;
 	struct mk_value row[3];
 
+	(void)i;
 	if (reader == NULL) /* mk_cmd_arg_account has reported why */
 		return -MK_ENOENT;
 	row[0] = mk_text(mk_jid_domain(owner));

@@ -214,4 +214,5 @@ def test_rows_that_wait_long_cost_no_reads(cluster: Any, connect: Any) -> None:
             time.sleep(wait)
         time.sleep(5)
         mentions.append(sum(b"".join(sent).count(account.user.encode()) for account in accounts))
-    assert 0 < mentions[2] <= mentions[1], mentions
+    # The rows of two rounds can differ by one or two. A read for each archive would add one for each account.
+    assert 0 < mentions[2] < mentions[1] + len(accounts) // 4, mentions

@@ -125,6 +125,7 @@ def test_each_limit_at_its_least_value(make_server, connect, request):
         "antispam": {"messages": "hold"}, "events": {"url": hook.url, "keep": "100d"}}}}})
     site = Site(s, connect)
     site.fill()
+    time.sleep(1)  # until the held messages are released, which changes the inbox
     written = site.content()
     rows = {plugin + "." + row["setting"]: row for plugin in site.plugins
             for row in s.ctl_json("plugin", "settings", plugin)

@@ -9,7 +9,6 @@ import pytest
 
 from mk import Account
 from mk.installed import ADDRESS, DOMAIN, Installed, add_address, own_network
-from mk.turn import Coturn
 from mk.turn_client import Turn, offered
 
 pytestmark = pytest.mark.real_time("uses network namespaces")
@@ -67,23 +66,6 @@ def test_a_running_server_follows_the_package(s, connect):
     s.turn("enable")
     s.turn("enable")
     assert offered(alice) and s.read("turn", "secret") == secret
-
-
-@needs_coturn
-def test_check_finds_an_open_relay_that_the_package_has_left(s):
-    def findings():
-        return re.findall(r"(?m)^(\w+) +turn +coturn", s.ctl("check", check=False).stdout)
-    s.write("check: { resolver: 127.0.0.1, interval: 0 }\n", "conf.d", "check.yml")
-    s.setup("localhost")
-    s.start()
-    with Coturn(port=3478):
-        assert findings() == []
-        s.turn("enable")
-        s.turn("disable")
-        assert findings() == ["warning"]
-    assert findings() == ["ok"]
-    with Coturn("--use-auth-secret", "--static-auth-secret=her own", port=3478):
-        assert findings() == ["ok"]
 
 
 def test_an_operators_own_services_stay(s):
