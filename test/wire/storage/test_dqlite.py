@@ -282,7 +282,7 @@ def test_three_nodes_survive_the_loss_of_their_leader(cluster):
 
 @pytest.mark.heavy
 @pytest.mark.parametrize("how", ["killed", "frozen"])
-def test_writes_go_on_within_ten_seconds_of_each_leader(cluster, how):
+def test_stress_writes_go_on_within_ten_seconds_of_each_leader(cluster, how):
     cluster.grow(3)
     for _ in range(3):
         leader = cluster.leader()
