@@ -121,13 +121,14 @@ static int disable(struct importing *x, const struct mk_jid *domain)
 {
 	struct baseline base = { 0 };
 	int r = baseline_read(x->st, key_of(domain), &base);
+	const bool was_disabled = base.is_suspended;
 
-	mk_buf_free(&base.items);
+	baseline_fini(&base);
 	if (r < 0)
 		return r;
 	if (mk_domain_type(domain) != NULL && x->c->differs != NULL) {
 		compare_report(x, domain, "domains", "disabled", "different");
-	} else if (mk_domain_type(domain) != NULL && base.is_suspended) {
+	} else if (mk_domain_type(domain) != NULL && was_disabled) {
 		tally_add(&x->tally, "domains", "left as they are: they were enabled here", 1, domain);
 	} else {
 		tally_add(&x->tally, "domains", x->c->is_trial ? "would be disabled" : "disabled",
