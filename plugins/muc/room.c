@@ -4,8 +4,8 @@
  * A room is its entity's slot; it is used at the entity's home worker only. An
  * occupant is a nickname and the user who has it; each of that user's clients in
  * the room is a seat. Sending goes along one array of seats; nicknames, clients and
- * affiliations are found by hash. The address of an occupant's client is shared with
- * the session.
+ * affiliations are found by hash. A client's hash is that of its user, so a user's clients
+ * are found together. The address of an occupant's client is shared with the session.
  */
 #include "room.h"
 
@@ -30,10 +30,16 @@ static bool is_occupant(const struct mk_map_node *n, const void *key, size_t key
 		(struct mk_str){ key, key_n });
 }
 
-static bool is_seat(const struct mk_map_node *n, const void *jid, size_t unused)
+/* What an address finds in room.seats_by_jid: its own seat, or the first of each occupant of its user. */
+enum { OWN_SEAT, FIRST_SEATS };
+
+static bool is_seat(const struct mk_map_node *n, const void *jid, size_t which)
 {
-	(void)unused;
-	return mk_jid_eq(MK_CONTAINER(n, struct seat, node)->jid, jid);
+	const struct seat *s = MK_CONTAINER(n, struct seat, node);
+
+	if (which == OWN_SEAT)
+		return mk_jid_eq(s->jid, jid);
+	return s->occupant->seats == s && mk_jid_bare_eq(s->jid, jid);
 }
 
 static bool is_affil(const struct mk_map_node *n, const void *key, size_t key_n)
@@ -64,8 +70,7 @@ struct occupant *room_occupant(const struct room *r, struct mk_str nick)
 
 struct seat *room_seat(const struct room *r, const struct mk_jid *full)
 {
-	struct mk_map_node *n = mk_map_find(&r->seats_by_jid, mk_hash_str(mk_strz(mk_jid_full(full))), full,
-		0);
+	struct mk_map_node *n = mk_map_find(&r->seats_by_jid, mk_hash_str(mk_jid_bare(full)), full, OWN_SEAT);
 
 	return n != NULL ? MK_CONTAINER(n, struct seat, node) : NULL;
 }
@@ -116,11 +121,15 @@ struct affil_entry *room_next_affil(const struct room *r, const struct affil_ent
 
 struct occupant *room_next_occupant(const struct room *r, const struct mk_jid *user, const struct occupant *o)
 {
-	for (struct mk_map_node *n = mk_map_next(&r->by_nick, o != NULL ? &o->node : NULL); n != NULL;
-	     n = mk_map_next(&r->by_nick, n))
-		if (user == NULL || mk_jid_bare_eq(MK_CONTAINER(n, struct occupant, node)->seats->jid, user))
-			return MK_CONTAINER(n, struct occupant, node);
-	return NULL;
+	struct mk_map_node *n;
+
+	if (user == NULL) {
+		n = mk_map_next(&r->by_nick, o != NULL ? &o->node : NULL);
+		return n != NULL ? MK_CONTAINER(n, struct occupant, node) : NULL;
+	}
+	n = o != NULL ? mk_map_find_next(&r->seats_by_jid, &o->seats->node, user, FIRST_SEATS)
+		: mk_map_find(&r->seats_by_jid, mk_hash_str(mk_jid_bare(user)), user, FIRST_SEATS);
+	return n != NULL ? MK_CONTAINER(n, struct seat, node)->occupant : NULL;
 }
 
 struct affil_entry *room_nick_owner(const struct room *r, struct mk_str nick,
@@ -322,14 +331,11 @@ void occupant_stale(struct occupant *o)
 void room_occupants_of(struct room *r, const struct mk_jid *bare,
 	void (*fn)(struct room *r, struct occupant *o, void *arg), void *arg)
 {
-	struct occupant **v;
+	struct occupant **v = NULL;
 	uint32_t count = 0;
 
-	if (r->by_nick.count == 0)
-		return;
-	v = mk_alloc(r->by_nick.count * sizeof(struct occupant *));
 	EACH_OCCUPANT(o, r, bare)
-		v[count++] = o;
+		MK_PUSH(v, count) = o;
 	for (uint32_t k = 0; k < count; k++)
 		fn(r, v[k], arg);
 	mk_free(v);
@@ -337,10 +343,7 @@ void room_occupants_of(struct room *r, const struct mk_jid *bare,
 
 bool room_has_user(const struct room *r, const struct mk_jid *user)
 {
-	for (uint32_t k = 0; k < r->seats_n; k++)
-		if (mk_jid_bare_eq(r->seats[k]->jid, user))
-			return true;
-	return false;
+	return room_next_occupant(r, user, NULL) != NULL;
 }
 
 void room_occupants_each(struct room *r, void (*fn)(struct room *r, struct occupant *o, void *arg),

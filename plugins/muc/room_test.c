@@ -190,6 +190,47 @@ static void test_one_of_two_clients_takes_another_nickname(void **state)
 	room_free(r);
 }
 
+static int count_occupants(const struct room *r, const char *who)
+{
+	struct mk_jid *user = jid(who);
+	int n = 0;
+
+	EACH_OCCUPANT(o, r, user) {
+		assert_true(mk_jid_bare_eq(o->seats->jid, user));
+		n++;
+	}
+	assert_int_equal(room_has_user(r, user), n != 0);
+	mk_jid_unref(&user);
+	return n;
+}
+
+static void test_a_user_is_found_under_all_her_nicknames(void **)
+{
+	struct room *r = new_room();
+	struct seat *a = enter(r, "crone1@shakespeare.lit/desktop", "firstwitch", AFFIL_NONE);
+	struct seat *b = enter(r, "crone1@shakespeare.lit/pda", "firstwitch", AFFIL_NONE);
+	struct mk_jid *second = jid("coven@chat.shakespeare.lit/crone");
+	struct mk_jid *third = jid("coven@chat.shakespeare.lit/a nickname that needs more memory");
+
+	enter(r, "hag66@shakespeare.lit/pda", "thirdwitch", AFFIL_NONE);
+	assert_int_equal(count_occupants(r, "crone1@shakespeare.lit"), 1);
+	assert_int_equal(count_occupants(r, "shakespeare.lit"), 0);
+	room_move(r, b, second);
+	assert_int_equal(count_occupants(r, "crone1@shakespeare.lit/other"), 2);
+	room_rename(r, b->occupant, third);
+	assert_int_equal(count_occupants(r, "crone1@shakespeare.lit"), 2);
+	room_move(r, a, third);
+	assert_int_equal(count_occupants(r, "crone1@shakespeare.lit"), 1);
+	room_leave(r, a);
+	assert_int_equal(count_occupants(r, "crone1@shakespeare.lit"), 1);
+	room_leave(r, b);
+	assert_int_equal(count_occupants(r, "crone1@shakespeare.lit"), 0);
+	assert_int_equal(count_occupants(r, "hag66@shakespeare.lit"), 1);
+	mk_jid_unref(&second);
+	mk_jid_unref(&third);
+	room_free(r);
+}
+
 static void test_occupant_ids_are_of_user_and_room(void **state)
 {
 	struct room *r = new_room(), *other = new_room();
@@ -370,6 +411,7 @@ int main(void)
 		cmocka_unit_test(test_clients_of_a_user_share_a_nickname),
 		cmocka_unit_test(test_a_new_nickname_is_the_same_occupant),
 		cmocka_unit_test(test_one_of_two_clients_takes_another_nickname),
+		cmocka_unit_test(test_a_user_is_found_under_all_her_nicknames),
 		cmocka_unit_test(test_occupant_ids_are_of_user_and_room),
 		cmocka_unit_test(test_many_come_and_go_in_any_order),
 		cmocka_unit_test(test_an_occupant_costs_little),

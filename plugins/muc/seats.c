@@ -84,7 +84,7 @@ struct seat *room_enter(struct room *r, const struct mk_jid *jid, const struct m
 	s->next = o->seats;
 	o->seats = s;
 	occupant_stale(o);
-	mk_map_insert(&r->seats_by_jid, &s->node, mk_hash_str(mk_strz(mk_jid_full(jid))));
+	mk_map_insert(&r->seats_by_jid, &s->node, mk_hash_str(mk_jid_bare(jid)));
 	s->at = r->seats_n;
 	MK_PUSH(r->seats, r->seats_n) = s;
 	replica_client(r, o);
@@ -110,11 +110,11 @@ void room_leave(struct room *r, struct seat *s)
 	absent_gone(r, s);
 	replica_left(r, s->jid);
 	unseat(s);
+	mk_map_remove(&r->seats_by_jid, &s->node);
 	if (s->occupant->seats == NULL)
 		occupant_free(r, s->occupant);
 	else
 		replica_client(r, s->occupant);
-	mk_map_remove(&r->seats_by_jid, &s->node);
 	r->seats[s->at] = r->seats[--r->seats_n];
 	r->seats[s->at]->at = s->at;
 	room_touch(r);
