@@ -63,7 +63,7 @@ void fts5_create(struct sql_gen *g, const struct mk_table *t)
 	sql_name(g, t->name, ".fts");
 	sql_add(g, " USING fts5(content=");
 	sql_name(g, t->name, NULL);
-	sql_add(g, ", content_rowid='_rowid', tokenize='unicode61'");
+	sql_add(g, ", content_rowid='_rowid', tokenize='" FTS5_TOKENIZER "'");
 	search_columns(g, t, "");
 	sql_add(g, ")");
 	fts_trigger(g, t, ".fts_insert", " AFTER INSERT ON ", false, true);

@@ -6,6 +6,8 @@
 
 #include "sql.h"
 
+#define FTS5_TOKENIZER "unicode61"
+
 /* For sql_dialect.search. */
 void fts5_search(struct sql_gen *g, const struct mk_table *t);
 /* Several statements: the index "t.fts", which holds no second copy of the text, and its triggers. */

@@ -99,6 +99,7 @@ void conn_fini(struct mk_backend_conn *c)
 	sqlite3_finalize(c->begin);
 	sqlite3_finalize(c->commit);
 	c->begin = c->commit = NULL;
+	c->fts5 = NULL;
 	sql_fini(&c->gen);
 	sqlite3_close_v2(c->h);
 	c->h = NULL;

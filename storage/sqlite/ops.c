@@ -130,12 +130,19 @@ enum mk_store_status op_query(struct mk_backend_conn *c, const struct mk_table *
 	const struct mk_value *partition, const struct mk_range *r, struct mk_arena *a,
 	struct mk_rows *out)
 {
+	struct mk_read read = { .op = MK_READ_QUERY, .table = t, .key = partition, .range = r };
+	enum mk_store_status status = r->search != NULL ? search_rows(c, &read, a) : MK_STORE_NOTFOUND;
+
+	if (status == MK_STORE_OK)
+		*out = read.rows;
+	if (status != MK_STORE_NOTFOUND)
+		return status;
 	char *words = fts5_words(r);
 	struct sql_call q;
 
 	call_range(&q, t, STMT_ROWS, partition, r, words, (int64_t)r->limit + 1);
 	sqlite3_stmt *stmt = stmt_call(c, t, &q);
-	enum mk_store_status status = stmt != NULL ? rows_read(c, stmt, t, r->limit, a, out)
+	status = stmt != NULL ? rows_read(c, stmt, t, r->limit, a, out)
 		: status_of(c, sqlite3_extended_errcode(c->h));
 	mk_free(words);
 	return status;
@@ -144,8 +151,14 @@ enum mk_store_status op_query(struct mk_backend_conn *c, const struct mk_table *
 enum mk_store_status op_count(struct mk_backend_conn *c, const struct mk_table *t,
 	const struct mk_value *partition, const struct mk_range *r, uint64_t *out)
 {
+	struct mk_read read = { .op = MK_READ_COUNT, .table = t, .key = partition, .range = r };
+	enum mk_store_status status = r->search != NULL ? search_rows(c, &read, NULL) : MK_STORE_NOTFOUND;
+
+	if (status == MK_STORE_OK)
+		*out = read.count;
+	if (status != MK_STORE_NOTFOUND)
+		return status;
 	char *words = fts5_words(r);
-	enum mk_store_status status;
 	struct sql_call q;
 
 	call_range(&q, t, STMT_COUNT, partition, r, words, r->limit);

@@ -13,6 +13,7 @@
 #include <meerkat/plugin.h>
 #include <meerkat/backend.h>
 #include <meerkat/full.h>
+#include <meerkat/reads.h>
 
 #include "../sql/call.h"
 #include "../sql/ops.h"
@@ -47,6 +48,7 @@ struct mk_backend_conn {
 	unsigned stmts;
 	struct stmt stmt[STMT_SLOTS];
 	sqlite3_stmt *begin, *commit;  /* of op_get_many, or NULL               */
+	fts5_api *fts5;                /* of search.c, or NULL                  */
 	pthread_cond_t wake;           /* of its request, under db->lock        */
 	const struct place *appended, *appended_end;   /* what ROWS_TABLE has   */
 	bool met_damage, met_full;     /* set by status_of                      */
@@ -161,6 +163,11 @@ bool schema_has(struct mk_backend_conn *c, const char *name);
 bool filter_index_request(struct mk_backend_conn *c, const struct mk_table *t, const struct mk_row_filter *f);
 /* Only while nobody else uses the database. Failures are logged. */
 void filter_indexes_build(struct mk_backend_conn *writer);
+
+/* ---- search.c -------------------------------------------------------------- */
+
+/* Answers a query or a count that has words, without the search index. NOTFOUND: use the index. */
+enum mk_store_status search_rows(struct mk_backend_conn *c, struct mk_read *r, struct mk_arena *a);
 
 /* ---- sweep.c --------------------------------------------------------------- */
 

@@ -344,6 +344,90 @@ static void test_a_sweep_goes_on_after_a_restart(void **state)
 	check_swept();
 }
 
+/* Gives a user the rows 1 to n. text is an SQL expression of i. */
+static void write_rows(const char *user, int n, const char *text)
+{
+	char sql[1024];
+
+	snprintf(sql, sizeof sql,
+		"WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < %d) "
+		"INSERT INTO \"order\" (domain, user, id, \"group\", text, _version) "
+		"SELECT 'd', '%s', i, 'g' || (i %% 2), %s, 1 FROM n", n, user, text);
+	ask(sql);
+}
+
+/* The sum of the ids that all pages have. It checks their order, and that the count agrees. */
+static int64_t sum_of_found(const char *user, struct mk_range range)
+{
+	const struct mk_value partition[] = { mk_textz("d"), mk_textz(user) };
+	struct mk_value last = mk_int(range.backward ? INT64_MAX : 0);
+	struct mk_rows page = { .more = true };
+	int64_t sum = 0;
+	uint64_t n;
+
+	range.size = sizeof range;
+	assert_int_equal(mk_count_rows(st, &notes, partition, &range, &n), MK_STORE_OK);
+	for (range.limit = 7; page.more; n -= page.n) {
+		assert_int_equal(mk_query(st, &notes, partition, &range, &page), MK_STORE_OK);
+		for (uint32_t k = 0; k < page.n; k++) {
+			assert_int_equal(page.row[k].v[2].as.i < last.as.i, range.backward);
+			last = page.row[k].v[2];
+			sum += last.as.i;
+		}
+		*(range.backward ? &range.before : &range.after) = &last;
+	}
+	assert_int_equal(n, 0);
+	return sum;
+}
+
+static void test_a_search_finds_what_the_index_has(void **)
+{
+	static const char *const searches[][2] = { { "cafe", "cafe*" }, { "CAFÉ", "CAFÉ*" },
+		{ "caf zür", "caf* zür*" }, { "zur caf", "zur* caf*" }, { "σοφ", "σοφ*" },
+		{ "straß", "straß*" }, { "strass", "strass*" }, { "viet", "viet*" }, { "VIỆT", "VIỆT*" },
+		{ "don’t", "\"don’t\"*" }, { "t’don", "\"t’don\"*" }, { "— cafe", "\"—\"* cafe*" },
+		{ "—", "\"—\"*" }, { "東京", "東京*" }, { "afe", "afe*" }, { "n29", "n29*" },
+		{ "n299 n2", "n299* n2*" }, { "cafe n7", "cafe* n7*" } };
+	static const char texts[] = "CASE i % 7 WHEN 0 THEN 'Café in ZÜRICH' "
+		"WHEN 1 THEN 'cafe' || char(769) WHEN 2 THEN 'ΣΟΦΊΑ, Straße' WHEN 3 THEN 'Việt—東京都' "
+		"WHEN 4 THEN 'don’t' WHEN 5 THEN 'x_cafeteria t don' ELSE '' END || ' n' || i";
+	static const struct { const char *name; int rows; } users[] = { { "few", 20 }, { "some", 300 },
+		{ "many", 600 } };
+	const struct mk_value odd[5] = { [3] = mk_textz("g1") };
+	char sql[512];
+
+	open_or_fail();
+	write_rows("others", 5000, "'cafe'");
+	for (int u = 0; u < 3; u++)
+		write_rows(users[u].name, users[u].rows, texts);
+	for (size_t k = 0; k < sizeof searches / sizeof *searches; k++)
+		for (int n = 0; n < 6; n++) {
+			const bool is_odd = n >= 3;
+			const struct mk_range range = { .search = searches[k][0], .backward = is_odd,
+				.equals = is_odd ? odd : NULL };
+
+			snprintf(sql, sizeof sql, "SELECT sum(id) FROM \"order\" WHERE user = '%s' "
+				"AND id %% 2 >= %d AND _rowid IN (SELECT rowid FROM \"order.fts\"('%s'))",
+				users[n % 3].name, is_odd, searches[k][1]);
+			assert_int_equal(sum_of_found(users[n % 3].name, range), ask(sql));
+		}
+}
+
+/* With an empty index, only those searches find anything that do not use it. */
+static void test_only_a_rare_word_of_a_large_range_needs_the_index(void **)
+{
+	open_or_fail();
+	write_rows("few", 10, "'hello n' || i");
+	write_rows("some", 300, "'hello n' || i");
+	write_rows("many", 5000, "iif(i % 10, '', 'hello') || ' n' || i");
+	assert_int_equal(sum_of_found("many", (struct mk_range){ .search = "n4999" }), 4999);
+	ask("INSERT INTO \"order.fts\" (\"order.fts\") VALUES ('delete-all')");
+	assert_int_equal(sum_of_found("few", (struct mk_range){ .search = "n7" }), 7);
+	assert_int_equal(sum_of_found("some", (struct mk_range){ .search = "hel n299" }), 299);
+	assert_int_equal(sum_of_found("many", (struct mk_range){ .search = "hello" }), 5010 * 250);
+	assert_int_equal(sum_of_found("many", (struct mk_range){ .search = "n4999" }), 0);
+}
+
 static void test_a_million_rows_open_at_once(void **state)
 {
 	sqlite3 *h;
@@ -428,6 +512,8 @@ int main(void)
 		TEST(test_a_conflict_undoes_nothing_of_others),
 		TEST(test_erased_words_leave_the_search_index),
 		TEST(test_a_sweep_goes_on_after_a_restart),
+		TEST(test_a_search_finds_what_the_index_has),
+		TEST(test_only_a_rare_word_of_a_large_range_needs_the_index),
 		TEST(test_a_million_rows_open_at_once),
 		TEST(test_many_small_commits_get_short_checkpoints),
 		TEST(test_few_large_commits_share_a_checkpoint),
