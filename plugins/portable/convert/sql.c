@@ -287,6 +287,14 @@ static void look(void)
 	struct rows r = { 0 };
 	struct mk_buf all = { 0 };
 
+	/* A user with rights only to single tables sees no others, and is refused this statement. */
+	if (sql == &mysql) {
+		database[words] = "CHECKSUM TABLE meerkat_absent_table";
+		rows_run(&r, database, "the database can't be read; its user needs SELECT on the whole database",
+			NULL);
+		while (!r.is_over)
+			rows_next(&r);
+	}
 	query(&r, mk_arena_printf(forever, "SELECT '', '', concat(table_name, '.', column_name), data_type "
 		"FROM %s", sql->columns));
 	mk_buf_addc(&all, '\n');

@@ -5,7 +5,7 @@ import contextlib
 import pytest
 
 from mk import Account, AuthFailed, to_str
-from support.convert import DOMAIN, MONGOOSEIM, ROOMS, PgSql, database  # noqa: F401
+from support.convert import DOMAIN, MONGOOSEIM, ROOMS, MySql, PgSql, database  # noqa: F401
 from support.convert_dump import dump, jid, leaf, passwd, xmlel
 from support.portable import HEAD, rows
 
@@ -103,6 +103,24 @@ def test_a_table_that_the_role_may_not_read(server, gets_in):
         assert not gets_in("bo")
         # Another program's table does not matter.
         db.run_sql("GRANT SELECT ON blocklist TO reader")
+        assert rows(server.ctl_json("import", source))[SUSPENDED] == 1
+        assert (gets_in("ann"), gets_in("bo")) == (True, False)
+
+
+@pytest.mark.outside("starts MariaDB")
+def test_a_user_of_mariadb_who_sees_only_some_tables(server, gets_in):
+    with contextlib.closing(MySql()) as db:
+        db.run_sql(MONGOOSEIM.replace("BYTES", "blob") + """
+            CREATE TABLE blocklist (luser varchar(250), lserver varchar(250), reason text);
+            INSERT INTO users (server, username, password) VALUES ('{0}', 'ann', 'secret'),
+              ('{0}', 'bo', 'secret');
+            INSERT INTO blocklist VALUES ('bo', '{0}', 'spam');
+            CREATE USER reader@localhost; GRANT SELECT ON users TO reader@localhost;""".format(DOMAIN))
+        source = db.address().replace("root@", "reader@")
+        refused = server.ctl("import", source, check=False)
+        assert refused.returncode == 1 and "SELECT on the whole database" in refused.stderr
+        assert not gets_in("bo")
+        db.run_sql("GRANT SELECT ON other.* TO reader@localhost")
         assert rows(server.ctl_json("import", source))[SUSPENDED] == 1
         assert (gets_in("ann"), gets_in("bo")) == (True, False)
 
