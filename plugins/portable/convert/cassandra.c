@@ -75,7 +75,7 @@ static void run(const struct source *s, struct cql_request *q, struct mk_arena *
 	if (cql_run(s->client, q, 1, a))
 		return;
 	bool lacks_replicas = q->reply.opcode == CQL_ERROR && q->reply.error == CQL_UNAVAILABLE;
-	fail("Cassandra at %s%s", cql_failure(s->client), !lacks_replicas ? ""
+	fail("Cassandra at %s%s", cql_failure(s->client), !lacks_replicas ? s->remote->tls_advice
 		: ". Start the missing nodes, or read fewer replicas with ?consistency=quorum or one");
 }
 

@@ -330,6 +330,7 @@ struct remote {
 	struct remote_conf conf;       /* hosts, login, TLS and time limit      */
 	const char *name;              /* for messages: scheme and hosts        */
 	const char *path;              /* without the first slash; may be ""    */
+	const char *tls_advice;        /* ends the message of a failed request  */
 	struct remote_option *options;
 };
 /* The value of one of the reader's own options. */

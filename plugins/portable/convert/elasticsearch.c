@@ -65,7 +65,7 @@ static struct mk_json *page_of(struct source *s, const char *index, const struct
 	struct mk_json *page = NULL;
 
 	if (q->outcome != REMOTE_ANSWERED)
-		fail("%s: %s", s->remote->name, q->reason);
+		fail("%s: %s%s", s->remote->name, q->reason, s->remote->tls_advice);
 	if (q->status == 401 || q->status == 403)
 		fail("%s: the login was refused, or it may not read the index %s", s->remote->name, index);
 	mk_json_read(q->answer, NULL, &page);

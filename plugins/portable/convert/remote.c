@@ -117,8 +117,10 @@ static void take_tls(struct remote *r)
 	bool has_files = r->conf.root_certificate != NULL || r->conf.certificate != NULL ||
 		r->conf.private_key != NULL;
 
-	mode = remote_option(r, "tls", has_files ? "verify" : "disable");
-	if (strcmp(mode, "verify") == 0)
+	mode = remote_option(r, "tls", has_files ? "verify" : NULL);
+	if (mode == NULL)
+		r->conf.tls = MK_TLS_AUTO;
+	else if (strcmp(mode, "verify") == 0)
 		r->conf.tls = MK_TLS_VERIFY;
 	else if (strcmp(mode, "require") == 0)
 		r->conf.tls = MK_TLS_REQUIRE;
@@ -128,6 +130,9 @@ static void take_tls(struct remote *r)
 		fail("certificates are named, but tls is disable");
 	else
 		r->conf.tls = MK_TLS_DISABLE;
+	r->tls_advice = mode != NULL || !remote_conf_has_tls(&r->conf, MK_TLS_VERIFY) ? ""
+		: ". Another machine is read over TLS; if it has none, and nobody else can read that network, "
+		"add the option tls=disable";
 }
 
 static void check_hosts(const struct remote *r, const struct reader *reader)

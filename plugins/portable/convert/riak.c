@@ -360,8 +360,10 @@ void riak_read(const struct remote *r)
 
 	if (*r->path != '\0')
 		fail("riak:// takes no path. Options such as users_type name other bucket types");
-	if ((r->conf.user != NULL) != (r->conf.tls != MK_TLS_DISABLE))
-		fail("Riak takes TLS and a login only together: write riak://USER@HOST?tls=verify");
+	if (r->conf.user != NULL ? remote_conf_has_tls(&r->conf, MK_TLS_DISABLE)
+	    : r->conf.tls == MK_TLS_REQUIRE || remote_conf_has_tls(&r->conf, MK_TLS_VERIFY))
+		fail("Riak takes TLS and a login only together: write riak://USER@HOST?tls=verify%s",
+			r->tls_advice);
 	s.defaults_type = find_type(&s, DEFAULTS_OPTION, "privacy_defaults");
 	for (s.kind = kinds; s.kind < kinds + sizeof kinds / sizeof *kinds; s.kind++) {
 		s.type = find_type(&s, s.kind->option, s.kind->type);

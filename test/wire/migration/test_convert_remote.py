@@ -4,7 +4,9 @@ The tests write the rows, in the layouts of MongooseIM's mod_mam.
 """
 
 import os
+import socket
 import xml.etree.ElementTree as ET
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -90,10 +92,26 @@ def closed_port():
     ("cassandra://HOST?tls=verify&tls=verify", "twice"),
     ("cassandra://HOST?consistency=two", "consistency must be"),
     ("cassandra://HOST/a%22b", "the name of a keyspace"), ("elasticsearch://HOST/messages", "takes no path"),
+    ("riak://db.meerkat.test", "tls=disable"),
     ("cassandra://HOST", "HOST"), ("elasticsearch://HOST", "HOST")])
 def test_a_wrong_url_is_refused(closed_port, url, why):
     said = refusal(url.replace("HOST", closed_port))
     assert why.replace("HOST", closed_port) in said and "s3cret" not in said
+
+
+@pytest.mark.parametrize("scheme", ["cassandra", "elasticsearch"])
+@pytest.mark.parametrize("host, options, has_tls", [
+    ("127.1", "", True), ("127.1", "&tls=disable", False), ("127.0.0.1", "", False)])
+def test_another_machine_is_read_over_tls(scheme, host, options, has_tls):
+    """The server takes 127.1 for a name, and so for another machine."""
+    with socket.create_server(("127.0.0.1", 0)) as listener, ThreadPoolExecutor() as pool:
+        url = "%s://ann@%s:%d?timeout=1%s" % (scheme, host, listener.getsockname()[1], options)
+        said = pool.submit(refusal, url, MEERKAT_IMPORT_PASSWORD="s3cret")
+        listener.settimeout(60)
+        with listener.accept()[0] as peer:
+            assert (peer.recv(1) == b"\x16") == has_tls
+        listener.close()
+        assert ("tls=disable" in said.result()) == has_tls
 
 
 # ---- Cassandra -------------------------------------------------------------------------------------
