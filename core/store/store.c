@@ -25,6 +25,7 @@
 #include "loop/cause.h"
 #include "loop/job_wait.h"
 #include "loop/pause.h"
+#include "store/in_order.h"
 #include "store/lag.h"
 #include "store/reserve.h"
 #include "store/outage.h"
@@ -821,6 +822,7 @@ static enum mk_store_status leave(struct mk_store *st, struct mk_store_backend *
 	bool failed = is_failure(s);
 
 	mk_write_needs_lease = false;
+	mk_in_order_note_call();
 	mk_metric_bump(b->metric_ops[op], 1);
 	mk_metric_see(b->metric_usec, mk_now_usec() - began);
 	breaker_note(b, failed, owner);
@@ -1028,10 +1030,15 @@ static enum mk_store_status written(const struct mk_table_info *i, const struct 
 	return s;
 }
 
-/* Whether a read may have been made ahead. */
-static bool has_reads_ahead(const struct mk_store *st, const struct mk_table_info *i)
+/* Whether r was made together with other reads. *s is OK before, and then has r's status. */
+static bool is_answered(struct mk_store *st, const struct mk_table_info *i, struct mk_read *r,
+	enum mk_store_status *s)
 {
-	return st->ahead != NULL || i->backend->conns != NULL;
+	const bool may_be_ahead = st->ahead != NULL || (i->backend->conns != NULL && r->op != MK_READ_COUNT);
+
+	if (mk_in_order_answers(st, i, r))
+		return true;
+	return may_be_ahead && mk_read_is_answered(st, i, r, s);
 }
 
 enum mk_store_status mk_get(struct mk_store *st, const struct mk_table *t,
@@ -1044,7 +1051,7 @@ enum mk_store_status mk_get(struct mk_store *st, const struct mk_table *t,
 	if (s != MK_STORE_OK)
 		return s;
 	struct mk_read read = { .op = MK_READ_GET, .table = t, .key = key };
-	if (has_reads_ahead(st, i) && mk_read_is_answered(st, i, &read, &s)) {
+	if (is_answered(st, i, &read, &s)) {
 		if (s != MK_STORE_OK || read.rows.n == 0)
 			return s != MK_STORE_OK ? s : MK_STORE_NOTFOUND;
 		*row_out = read.rows.row[0];
@@ -1150,7 +1157,7 @@ enum mk_store_status mk_query(struct mk_store *st, const struct mk_table *t,
 	if (range.limit == 0)
 		range.limit = 100;
 	struct mk_read read = { .op = MK_READ_QUERY, .table = t, .key = partition, .range = &range };
-	if (has_reads_ahead(st, i) && mk_read_is_answered(st, i, &read, &s)) {
+	if (is_answered(st, i, &read, &s)) {
 		if (s == MK_STORE_OK)
 			*rows_out = read.rows;
 		return s;
@@ -1174,7 +1181,7 @@ enum mk_store_status mk_count_rows(struct mk_store *st, const struct mk_table *t
 	if (s != MK_STORE_OK)
 		return s;
 	struct mk_read read = { .op = MK_READ_COUNT, .table = t, .key = partition, .range = &range };
-	if (st->ahead != NULL && mk_read_is_answered(st, i, &read, &s)) {
+	if (is_answered(st, i, &read, &s)) {
 		if (s == MK_STORE_OK)
 			*count_out = read.count;
 		return s;

@@ -1,8 +1,8 @@
 /*
  * portable/export.c - writes accounts, rooms and services as XML (XEP-0227)
  *
- * Account by account, and each plugin's part in as many steps as it likes: between two of them, nothing that
- * was read is kept.
+ * Account by account, and each plugin's part in as many steps as it likes: between two of them, only one
+ * page of each table is kept (meerkat/read_in_order.h).
  */
 #include "inner.h"
 
@@ -11,6 +11,7 @@
 #include <meerkat/export.h>
 #include <meerkat/io.h>
 #include <meerkat/person.h>
+#include <meerkat/read_in_order.h>
 #include <unistd.h>
 
 #define OUT_BYTES (64u << 10)
@@ -26,6 +27,7 @@ struct exporting {
 	uint64_t accounts, rooms, bytes;
 	struct tally left;
 	bool is_incomplete;
+	bool reads_in_order;           /* whole tables, instead of each address's rows */
 	bool has_host;                 /* its start tag is written              */
 	/* the account, room or service under way */
 	const struct mk_jid *domain, *user;
@@ -68,12 +70,19 @@ static bool writes_accounts(const struct portable_conf *c, struct mk_inst *i, co
 	return s->write != NULL && !(c->accounts_only && mk_streq(mk_inst_plugin(i), "upload"));
 }
 
+static void begin_reading(const struct exporting *x)
+{
+	if (x->reads_in_order)
+		mk_read_in_order(x->st, mk_jid_domain(x->domain), x->user);
+}
+
 static bool run_part(struct exporting *x, struct mk_inst *i, const struct mk_portable_svc *s, bool is_account)
 {
 	int r = 1;
 
 	x->p.state = NULL;
 	x->p.user = x->user;
+	begin_reading(x);
 	while (r > 0 && x->write_error == 0) {
 		r = (is_account ? s->write : s->write_room)(i, x->st, x->user, &x->p);
 		parts_count_as(&x->p, s->what, "written", &x->left);
@@ -119,6 +128,7 @@ static int write_account(struct exporting *x, const struct mk_jid *d, const stru
 	struct mk_elem *e = mk_elem_new(a, "user", NS_PIE);
 	struct mk_str keys;
 
+	x->domain = d;
 	x->user = user;
 	x->result = 0;
 	x->p.arena = a;
@@ -128,6 +138,7 @@ static int write_account(struct exporting *x, const struct mk_jid *d, const stru
 	x->is_first = true;
 	parts_each(d, write_part, x);
 	if (x->result == 0) {
+		begin_reading(x);
 		x->result = mk_account_keys(x->st, user, &keys);
 		if (x->result < 0)
 			explain(x->error, "%s: the credential source does not answer", mk_jid_full(user));
@@ -373,6 +384,7 @@ int portable_export(struct mk_store *st, int fd, const struct portable_conf *c, 
 	x.is_incomplete = mk_append_flush_all(NULL) != MK_STORE_OK;
 	if (x.is_incomplete)
 		c->row(c->arg, "the newest messages", 1, "left out: storage has not accepted them", NULL);
+	x.reads_in_order = !x.is_incomplete && (c->only == NULL || mk_jid_local(c->only).n == 0);
 	MK_BUF_LIT(&x.out, "<?xml version='1.0' encoding='UTF-8'?>\n<server-data xmlns='" NS_PIE "'>\n");
 	for (size_t k = 0; k < all.n && r == 0 && goes_on(&x); k++) {
 		r = write_domain(&x, all.v[k]);
@@ -386,6 +398,7 @@ int portable_export(struct mk_store *st, int fd, const struct portable_conf *c, 
 	}
 	if (r == 0 && !c->accounts_only && (c->only == NULL || mk_jid_local(c->only).n == 0))
 		r = write_services(&x, &all);
+	mk_read_in_order(st, MK_STR_NONE, NULL);
 	/* An export that breaks off gets no closing tag, so that no import takes it. */
 	if (r == 0 && goes_on(&x)) {
 		MK_BUF_LIT(&x.out, "</server-data>\n");
