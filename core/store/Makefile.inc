@@ -34,6 +34,7 @@ pkginclude_HEADERS += core/include/meerkat/read_in_order.h
 libcore_a_SOURCES += core/store/filter.c core/store/filter.h
 pkginclude_HEADERS += core/include/meerkat/row_filter.h
 pkginclude_HEADERS += core/include/meerkat/full.h
+libcore_a_SOURCES += core/store/domain_counts.c core/store/domain_counts.h
 libcore_a_SOURCES += core/store/inactive.c core/store/inactive.h
 libcore_a_SOURCES += core/store/copy.h core/store/copy_finish.c core/store/copy_table.c core/store/notes.c \
 	core/store/notes.h

@@ -25,6 +25,7 @@
 #include "loop/cause.h"
 #include "loop/job_wait.h"
 #include "loop/pause.h"
+#include "store/domain_counts.h"
 #include "store/in_order.h"
 #include "store/lag.h"
 #include "store/reserve.h"
@@ -1036,7 +1037,7 @@ static bool is_answered(struct mk_store *st, const struct mk_table_info *i, stru
 {
 	const bool may_be_ahead = st->ahead != NULL || (i->backend->conns != NULL && r->op != MK_READ_COUNT);
 
-	if (mk_in_order_answers(st, i, r))
+	if (mk_in_order_answers(st, i, r) || (r->op == MK_READ_COUNT && mk_domain_counts_answer(st, r)))
 		return true;
 	return may_be_ahead && mk_read_is_answered(st, i, r, s);
 }

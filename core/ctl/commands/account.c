@@ -20,6 +20,7 @@
 #include "account/quota.h"
 #include "account/rights.h"
 #include "plugin/dispatch.h"
+#include "store/domain_counts.h"
 #include "store/store.h"
 #include "base/ban.h"
 
@@ -460,7 +461,9 @@ int mk_server_count_accounts(struct mk_store *st, uint64_t *count_out)
 {
 	struct all_accounts all = { st, 0, 0 };
 
+	mk_domain_counts_begin();
 	mk_domain_each(count_domain, &all);
+	mk_domain_counts_end();
 	*count_out = all.n;
 	return all.err;
 }
