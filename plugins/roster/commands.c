@@ -246,12 +246,21 @@ static void list_one(const struct mk_roster_item *item, void *arg)
 static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 {
 	const struct mk_jid *user = mk_cmd_arg_account(c, "user", st);
+	const struct mk_jid *contact = mk_cmd_arg_jid(c, "contact");
+	struct mk_roster_item item;
 	int r;
 
 	if (user == NULL)
 		return -MK_EINVAL;
-	r = roster_items_all(i, st, user, true, UINT32_MAX, list_one, c);
-	return r < 0 ? failed(c, r, user) : 0;
+	r = contact != NULL ? roster_get_all(i, st, user, contact, &item)
+		: roster_items_all(i, st, user, true, UINT32_MAX, list_one, c);
+	if (r < 0 && (contact == NULL || r != -MK_ENOENT))
+		return failed(c, r, user);
+	if (contact != NULL && r == 0 && item.flags != 0)
+		list_one(&item, c);
+	else if (contact != NULL)
+		mk_cmd_none(c, "no such contact");
+	return 0;
 }
 
 /* A name that is there already counts once. Beyond `most` + 1, the request is refused anyway. */
@@ -359,7 +368,8 @@ static int run_remove(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 #define CONTACT { "contact", MK_ARG_JID, false, "the contact's JID" }
 #define STATE "both: each sees when the other is online; to: the user sees the contact; " \
 	"from: the contact sees the user; none"
-static const struct mk_arg args_list[] = { USER, { 0 } };
+static const struct mk_arg args_list[] = { USER,
+	{ "contact", MK_ARG_JID | MK_ARG_ANYBODY, true, "only this contact" }, { 0 } };
 static const struct mk_arg args_remove[] = { USER,
 	{ "contact", MK_ARG_JID | MK_ARG_ANYBODY, false, "the contact's JID" }, { 0 } };
 static const struct mk_arg args_add[] = { USER, CONTACT,

@@ -9,6 +9,7 @@
 #include <meerkat/auth.h>
 #include <meerkat/carry.h>
 #include <meerkat/copies.h>
+#include <meerkat/cursor.h>
 #include <meerkat/full.h>
 #include <meerkat/password.h>
 #include <meerkat/server.h>
@@ -339,10 +340,29 @@ static int account_error(struct mk_cmd *c, int err, const struct mk_jid *d)
 		: "the credential sources of %s do not answer", mk_jid_full(d));
 }
 
+/* Moves *after, which is in the job's arena then, behind so many accounts, or behind the last one. */
+static int skip_accounts(struct mk_store *st, struct mk_str domain, int64_t left, struct mk_str *after)
+{
+	enum { PAGE = 2000 };
+	struct mk_arena *a = mk_store_arena(st);
+
+	for (int n = PAGE; left > 0 && n == PAGE; left -= n) {
+		MK_SCRATCH(st);
+		struct mk_str *users;
+
+		n = mk_account_list(st, domain, *after, left < PAGE ? (uint32_t)left : PAGE, &users);
+		if (n <= 0)
+			return n;
+		*after = mk_str_copy(a, users[n - 1]);
+	}
+	return 0;
+}
+
 static const struct mk_arg args_account_list[] = {
 	{ "domain", MK_ARG_DOMAIN, false, "the domain" },
 	{ "after", MK_ARG_TEXT, true, "begin after this name" },
-	{ "limit", MK_ARG_INT, true, "the largest number of lines (1000)" }, { 0 }
+	{ "limit", MK_ARG_INT, true, "the largest number of lines (1000)" },
+	{ "skip", MK_ARG_INT, true, "begin after so many accounts, unless a name is given" }, { 0 }
 };
 ACCOUNT_COMMAND(account_list, "account list", "GET /domains/{domain}/accounts",
 	"Lists the accounts of a domain, sorted by name.",
@@ -357,9 +377,11 @@ ACCOUNT_COMMAND(account_list, "account list", "GET /domains/{domain}/accounts",
 	if (limit < 0)
 		return limit;
 	/* The cursor may also be a whole address, as the rows show it. */
-	n = mk_account_list(st, mk_jid_domain(d),
-		after != NULL ? (struct mk_str){ after, strcspn(after, "@") } : MK_STR_NONE,
-		(uint32_t)limit + 1, &users);
+	struct mk_str from = after != NULL ? (struct mk_str){ after, strcspn(after, "@") } : MK_STR_NONE;
+
+	n = after == NULL ? skip_accounts(st, mk_jid_domain(d), mk_cmd_arg_int(c, "skip", 0), &from) : 0;
+	if (n == 0)
+		n = mk_account_list(st, mk_jid_domain(d), from, (uint32_t)limit + 1, &users);
 	if (n < 0)
 		return account_error(c, n, d);
 	for (int k = 0; k < n && k < limit; k++) {
