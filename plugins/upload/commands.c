@@ -208,7 +208,7 @@ static int run_slot(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 		return mk_cmd_fail(c, -MK_ENOENT, "this server does not serve %s", mk_jid_full(whose));
 	if (user.n != 0 && mk_cmd_arg_account(c, "address", st) == NULL)
 		return -MK_ENOENT;
-	if (upload_used(i, st, s.domain, s.user, &use) < 0)
+	if (upload_used_for_slot(i, st, &s, &use) < 0)
 		return cmd_no_storage(c);
 	upload_direct_confirm(i, st, s.domain, &use);
 	if ((exceeded = upload_excess(i, &use, size)) != NULL)

@@ -133,7 +133,7 @@ static void add(struct upload_use *u, const struct mk_value *row)
 	u->day_bytes += row[C_DAY_BYTES].as.i;
 }
 
-int upload_used(struct mk_inst *i, struct mk_store *st, const char *domain, const char *user,
+static int add_up(struct mk_inst *i, struct mk_store *st, const char *domain, const char *user,
 	struct upload_use *out)
 {
 	const struct mk_value owner[] = { mk_textz(domain), mk_textz(user) };
@@ -158,6 +158,16 @@ int upload_used(struct mk_inst *i, struct mk_store *st, const char *domain, cons
 		add(out, row);
 	}
 	return 0;
+}
+
+int upload_used(struct mk_inst *i, struct mk_store *st, const char *domain, const char *user,
+	struct upload_use *out)
+{
+	const int r = add_up(i, st, domain, user, out);
+
+	if (r == 0)
+		upload_remember_use(domain, user, out);
+	return r;
 }
 
 int upload_former_regions(struct mk_store *st, const struct mk_jid *user, uint64_t *regions)

@@ -316,6 +316,15 @@ int upload_delete_row(struct mk_store *st, const char *domain, int64_t id)
 
 /* ---- how much a user has ------------------------------------------------------------------------ */
 
+int upload_count(struct mk_store *st, const char *domain, const char *user, uint64_t *out)
+{
+	const struct mk_value partition = mk_textz(domain), equals[F_COLUMNS] = {
+		[F_OWNER] = mk_textz(mk_arena_printf(mk_store_arena(st), "%s@%s", user, domain)) };
+	const struct mk_range own = { .size = sizeof own, .equals = equals };
+
+	return mk_store_code(mk_count_rows(st, &upload_table, &partition, &own, out));
+}
+
 int upload_used_here(struct mk_store *st, const char *domain, const char *user, struct upload_use *out)
 {
 	struct mk_value partition = mk_textz(domain), equals[F_COLUMNS] = { { 0 } };

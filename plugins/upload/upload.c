@@ -209,7 +209,7 @@ static int check_use(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st
 	struct upload_use use;
 	char stamp[32];
 
-	if (upload_used(i, st, s->domain, s->user, &use) < 0)
+	if (upload_used_for_slot(i, st, s, &use) < 0)
 		return -MK_EIO;
 	upload_direct_confirm(i, st, s->domain, &use);
 	exceeded = upload_excess(i, &use, s->size);

@@ -176,6 +176,12 @@ int upload_used_here(struct mk_store *st, const char *domain, const char *user, 
 /* moved.c: the same with the files in the account's former regions, which it may ask. */
 int upload_used(struct mk_inst *i, struct mk_store *st, const char *domain, const char *user,
 	struct upload_use *out);
+/* How many files the user has in this region. */
+int upload_count(struct mk_store *st, const char *domain, const char *user, uint64_t *out);
+/* recent.c: upload_used for the owner of a new slot. If the slot fits, the sums may be a few minutes old. */
+int upload_used_for_slot(struct mk_inst *i, struct mk_store *st, const struct upload_slot *s,
+	struct upload_use *out);
+void upload_remember_use(const char *domain, const char *user, const struct upload_use *use);
 /* Sets bit N for each other region N in which the account has files. */
 int upload_former_regions(struct mk_store *st, const struct mk_jid *user, uint64_t *regions);
 /* Another region whose files of the domain get the same addresses; 0 if none that answers does. */
