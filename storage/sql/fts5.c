@@ -49,6 +49,13 @@ static void fts_trigger(struct sql_gen *g, const struct mk_table *t, const char 
 	sql_name(g, t->name, suffix);
 	sql_add(g, when);
 	sql_name(g, t->name, NULL);
+	if (removes && adds) {
+		sql_add(g, FTS5_IF_CHANGED);
+		search_columns(g, t, "old.");
+		sql_add(g, ") IS NOT (new._rowid");
+		search_columns(g, t, "new.");
+		sql_add(g, ")");
+	}
 	sql_add(g, " BEGIN");
 	if (removes)
 		fts_change(g, t, true);
@@ -68,6 +75,13 @@ void fts5_create(struct sql_gen *g, const struct mk_table *t)
 	sql_add(g, ")");
 	fts_trigger(g, t, ".fts_insert", " AFTER INSERT ON ", false, true);
 	fts_trigger(g, t, ".fts_delete", " AFTER DELETE ON ", true, false);
+	fts_trigger(g, t, ".fts_update", " AFTER UPDATE ON ", true, true);
+}
+
+void fts5_replace_trigger(struct sql_gen *g, const struct mk_table *t)
+{
+	sql_add(g, "DROP TRIGGER ");
+	sql_name(g, t->name, ".fts_update");
 	fts_trigger(g, t, ".fts_update", " AFTER UPDATE ON ", true, true);
 }
 

@@ -160,6 +160,26 @@ static int table_apply(struct mk_backend_conn *c, const struct mk_table *t, bool
 	return run_change(c, t, what) == SQLITE_OK && record_write(c, t) == SQLITE_OK ? 0 : failed(c, t, d);
 }
 
+void schema_replace_triggers(struct mk_backend_conn *c, const struct mk_table *const *tables)
+{
+	for (; c->h != NULL && tables != NULL && *tables != NULL; tables++) {
+		if (!sql_measure(*tables).has_search)
+			continue;
+		char *ask = sqlite3_mprintf("SELECT instr(sql, %Q) FROM sqlite_master "
+			"WHERE name = '%q.fts_update'", FTS5_IF_CHANGED, (*tables)->name);
+
+		if (ask != NULL && conn_ask(c, ask) == 0) {
+			sql_begin(&c->gen, &sqlite_dialect);
+			sql_add(&c->gen, "BEGIN IMMEDIATE; ");
+			fts5_replace_trigger(&c->gen, *tables);
+			sql_add(&c->gen, "; COMMIT");
+			if (run(c) != SQLITE_OK)
+				conn_exec(c, "ROLLBACK");
+		}
+		sqlite3_free(ask);
+	}
+}
+
 int schema_apply(struct mk_backend_conn *c, const struct mk_table *const *tables,
 	bool dry_run, struct mk_diag *d)
 {

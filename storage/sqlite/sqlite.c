@@ -143,8 +143,10 @@ static int db_open(struct mk_inst *i, const void *conf, const struct mk_table *c
 		if (r == 0) {
 			space_refill(db);
 			set_aside_restore(&db->writer);
-			if (!db->was_in_use)
+			if (!db->was_in_use) {
 				filter_indexes_build(&db->writer);
+				schema_replace_triggers(&db->writer, tables);
+			}
 			admin_opened(db);
 			sweep_go_on(db);
 		}

@@ -154,6 +154,8 @@ void checkpoint_init(struct mk_backend_conn *writer);
  * it would do). 0, or -MK_E... after a line in d. */
 int schema_apply(struct mk_backend_conn *c, const struct mk_table *const *tables,
 	bool dry_run, struct mk_diag *d);
+/* Outside a transaction. A failure is ignored, since the older triggers are only slower. */
+void schema_replace_triggers(struct mk_backend_conn *c, const struct mk_table *const *tables);
 /* Whether the database has a table of that name. */
 bool schema_has(struct mk_backend_conn *c, const char *name);
 

@@ -299,6 +299,29 @@ static int64_t pages_with_the_secret(void)
 	return ask("SELECT count(*) FROM \"order.fts_data\" WHERE instr(block, CAST('quagga' AS BLOB))");
 }
 
+static void test_an_update_with_the_same_words_leaves_the_index_alone(void **)
+{
+	static const char segments[] = "SELECT count(*) FROM \"order.fts_data\"";
+
+	for (int is_older = 0; is_older < 2; is_older++) {
+		if (is_older) {
+			ask("DROP TRIGGER \"order.fts_update\"");
+			ask("CREATE TRIGGER \"order.fts_update\" AFTER UPDATE ON \"order\" BEGIN "
+			    "INSERT INTO \"order.fts\" (rowid, text) VALUES (new._rowid, 'older'); END");
+		}
+		open_or_fail();
+		assert_int_equal(put(1, 3), MK_STORE_OK);
+		const int64_t before = ask(segments);
+
+		assert_int_equal(put(1, 3), MK_STORE_OK);
+		assert_int_equal(ask(segments), before);
+		assert_int_equal(put(1, 5), MK_STORE_OK);
+		assert_int_equal(ask("SELECT count(*) FROM \"order.fts\"('xxx')"), 0);
+		assert_int_equal(ask("SELECT count(*) FROM \"order.fts\"('xxxxx')"), 1);
+		close_db();
+	}
+}
+
 /* An index of several steps, in which only the user "gone" has said the secret. */
 static void write_many_words(void)
 {
@@ -510,6 +533,7 @@ int main(void)
 		TEST(test_a_full_disk_answers_retry_and_heals),
 		TEST(test_another_programs_lock_is_waited_for),
 		TEST(test_a_conflict_undoes_nothing_of_others),
+		TEST(test_an_update_with_the_same_words_leaves_the_index_alone),
 		TEST(test_erased_words_leave_the_search_index),
 		TEST(test_a_sweep_goes_on_after_a_restart),
 		TEST(test_a_search_finds_what_the_index_has),
