@@ -18,6 +18,7 @@
 #include <meerkat/svc/node-data.h>
 #include <meerkat/svc/offline.h>
 #include <meerkat/svc/portable.h>
+#include <meerkat/svc/pubsub.h>
 #include <meerkat/svc/rooms.h>
 #include <meerkat/svc/roster.h>
 #include <meerkat/svc/self-service.h>
@@ -49,6 +50,7 @@ static const struct {
 	{ "inbox", LAYOUT(mk_inbox_svc, each) },
 	{ "offline", LAYOUT(mk_offline_svc, is_delivering) },
 	{ "portable", LAYOUT(mk_portable_svc, discard) },
+	{ "pubsub", LAYOUT(mk_pubsub_svc, old_node_type) },
 	{ "room-members", LAYOUT(mk_room_members_svc, set_missing_owner) },
 	{ "room-readers", LAYOUT(mk_room_readers_svc, name) },
 	{ "roster", LAYOUT(mk_roster_svc, change_stored) },

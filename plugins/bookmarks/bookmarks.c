@@ -43,6 +43,7 @@ struct work {
 	struct bookmark *b;            /* those of XEP-0402                     */
 	uint32_t n, size;
 	const struct mk_elem *in_private, *in_pep;     /* <storage/>, or NULL   */
+	struct mk_str private_text, pep_text;  /* the same as XML; n 0 for NULL */
 	const char *pep_id;            /* of the item that holds in_pep         */
 	bool old_is_private, new_is_private;   /* the two nodes; make_private   */
 	int err;                       /* the first one                         */
@@ -91,19 +92,30 @@ static void read_storages(struct work *w)
 	if (item.payload != NULL && mk_elem_is(item.payload, "storage", NS_OLD)) {
 		w->in_pep = item.payload;
 		w->pep_id = item.id;
+		w->pep_text = mk_elem_write(mk_store_arena(w->st), w->in_pep);
 	}
+	if (e != NULL)
+		w->private_text = mk_elem_write(mk_store_arena(w->st), e);
 }
 
-/* Returns false if a service is missing or storage fails. */
-static bool begin(struct work *w, struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
+/* Reads the old places. Returns false if a service is missing or storage fails. */
+static bool begin_old(struct work *w, struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
 {
 	*w = (struct work){ .inst = i, .st = st, .user = user };
 	w->pubsub = mk_service_get(i, "pubsub", 1, &w->pubsub_inst);
 	w->private = mk_service_get(i, "private", 1, &w->private_inst);
 	if (w->pubsub == NULL)
 		return false;
-	read_items(w);
 	read_storages(w);
+	return w->err == 0;
+}
+
+/* The same for all three places. */
+static bool begin(struct work *w, struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
+{
+	if (!begin_old(w, i, st, user))
+		return false;
+	read_items(w);
 	return w->err == 0;
 }
 
@@ -139,11 +151,9 @@ static bool make_private(struct work *w, const char *node, bool *is_private)
 
 /* ---- old places ----------------------------------------------------------------------------------- */
 
-static bool is_stored(struct work *w, const struct mk_elem *stored, const struct mk_elem *storage)
+static bool are_old_places_equal(const struct work *w)
 {
-	struct mk_arena *a = mk_store_arena(w->st);
-
-	return stored != NULL && mk_str_eq(mk_elem_write(a, stored), mk_elem_write(a, storage));
+	return w->in_pep != NULL && mk_str_eq(w->private_text, w->pep_text);
 }
 
 /* Adds the items of XEP-0402 that s lacks, and writes it to those old places that differ. Ends s. */
@@ -155,9 +165,11 @@ static void write_storage(struct work *w, struct storage *s)
 	for (uint32_t k = w->n; k-- > 0;)
 		if (storage_find(s, w->b[k].room) == NULL)
 			storage_set(s, &w->b[k]);
-	if (w->private != NULL && !is_stored(w, w->in_private, s->elem))
+	const struct mk_str text = mk_elem_write(s->arena, s->elem);
+
+	if (w->private != NULL && !mk_str_eq(w->private_text, text))
 		noted(w, w->private->set(w->private_inst, w->st, w->user, s->elem));
-	if (!is_stored(w, w->in_pep, s->elem) && make_private(w, NS_OLD, &w->old_is_private))
+	if (!mk_str_eq(w->pep_text, text) && make_private(w, NS_OLD, &w->old_is_private))
 		noted(w, mk_pubsub_publish_copy(w->pubsub, w->pubsub_inst, w->st, w->user, NS_OLD, &item,
 			one, 3));
 	storage_fini(s);
@@ -180,7 +192,8 @@ static void add_unseen(struct work *w, struct storage *s, const struct mk_elem *
 static void merge_storages(struct work *w, struct storage *s)
 {
 	storage_init(s, mk_store_arena(w->st), w->in_private != NULL ? w->in_private : w->in_pep);
-	add_unseen(w, s, w->in_pep, NULL);
+	if (!are_old_places_equal(w))
+		add_unseen(w, s, w->in_pep, NULL);
 }
 
 /* ---- from the old to the new ------------------------------------------------------------------------ */
@@ -202,7 +215,8 @@ static bool publish(struct work *w, const struct mk_elem *old, const char *room,
 	return b == NULL && err == 0;
 }
 
-/* Publishes the rooms of s, and reads the items again. Returns whether the node has dropped any for them. */
+/* Publishes the rooms of s. If some are new, it reads the items again, and returns whether the node has
+ * dropped any for them. */
 static bool publish_rooms(struct work *w, const struct storage *s, bool updates)
 {
 	uint32_t expected = w->n;
@@ -212,7 +226,8 @@ static bool publish_rooms(struct work *w, const struct storage *s, bool updates)
 		if (room != NULL && storage_find(s, room) == c)
 			expected += publish(w, c, room, updates);
 	}
-	read_items(w);
+	if (expected != w->n)
+		read_items(w);
 	return w->n < expected;
 }
 
@@ -294,6 +309,27 @@ static void items_changed(struct work *w, enum mk_pubsub_event what, const struc
 	write_storage(w, &s);
 }
 
+/* Copies only this item, if the old places are equal and then have as many rooms as the node. False: nothing
+ * was done, since they may lack other items. */
+static bool copy_one(struct work *w, const struct mk_pubsub_item *item)
+{
+	struct storage s;
+	uint64_t items;
+
+	if (!are_old_places_equal(w) || item->payload == NULL ||
+	    !mk_elem_is(item->payload, "conference", NS_NEW) || w->pubsub->count_items == NULL ||
+	    w->pubsub->count_items(w->pubsub_inst, w->st, w->user, NS_NEW, &items) < 0)
+		return false;
+	merge_storages(w, &s);
+	storage_set(&s, &(struct bookmark){ convert_key(s.arena, item->id), item->payload, item->id });
+	if (s.rooms.count != items) {
+		storage_fini(&s);
+		return false;
+	}
+	write_storage(w, &s);
+	return true;
+}
+
 static bool wants(struct mk_inst *, const struct mk_jid *service, const char *node)
 {
 	return mk_jid_local(service).n != 0 && (mk_streq(node, NS_NEW) || mk_streq(node, NS_OLD));
@@ -310,14 +346,16 @@ static void pep_changed(struct mk_inst *i, struct mk_store *st, enum mk_pubsub_e
 	if (by == NULL || mk_jid_is_bare(by) || (is_old && (what != MK_PUBSUB_PUBLISHED ||
 	    item->payload == NULL || !mk_elem_is(item->payload, "storage", NS_OLD))))
 		return;
-	if (!begin(&w, i, st, service)) {
+	if (!begin_old(&w, i, st, service) ||
+	    (!is_old && what == MK_PUBSUB_PUBLISHED && copy_one(&w, item))) {
 		end(&w);
 		return;
 	}
+	read_items(&w);
 	/* The previous item is gone, but private storage has its copy. */
-	if (is_old)
+	if (w.err == 0 && is_old)
 		storage_replaced(&w, item->payload, item->is_first ? NULL : w.in_private, w.in_private);
-	else
+	else if (w.err == 0)
 		items_changed(&w, what, item);
 	end(&w);
 }

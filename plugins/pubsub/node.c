@@ -297,6 +297,13 @@ static int revoke_excluded(struct call *c, const struct node *n, const struct co
 	return subs_each(c, n->name, check_subscriber, &x);
 }
 
+/* Plugins ask for the options that they need before each write, and the node mostly has them. */
+static bool is_as_wished(struct call *c, const struct node *n, const struct config *before)
+{
+	return c->by == NULL && mk_str_eq(config_write(c->arena, before, c->at.is_account),
+		config_write(c->arena, &n->config, c->at.is_account));
+}
+
 int node_configure(struct call *c, const char *name, const struct wish *w)
 {
 	struct node n = { .name = NULL };
@@ -307,10 +314,13 @@ int node_configure(struct call *c, const char *name, const struct wish *w)
 	NODE_UPDATE(c, name, err == -MK_ECONFLICT) {
 		err = node_own(c, name, &n);
 		before = n.config;
-		if (err == 0 && is_placeholder(c, &n))
-			n.created_ms = mk_wall_ms();
 		if (err == 0)
 			err = apply(c, w, &n.config);
+		if (err == 0 && is_placeholder(c, &n))
+			n.created_ms = mk_wall_ms();
+		else if (err == 0 && w->form == NULL && n.items <= most_items(c, &n) &&
+		         is_as_wished(c, &n, &before))
+			return 0;
 		if (err == 0)
 			err = collections_check(c, &n, &before);
 		if (err == 0)

@@ -77,6 +77,18 @@ static int svc_items(struct mk_inst *i, struct mk_store *st, const struct mk_jid
 	return err;
 }
 
+static int svc_count_items(struct mk_inst *i, struct mk_store *st, const struct mk_jid *service,
+	const char *node, uint64_t *n_out)
+{
+	struct node n;
+	struct call c;
+	int err = call_begin(&c, i, st, service, NULL) ? node_get(&c, node, &n) : -MK_ENOENT;
+
+	if (err == 0)
+		*n_out = (uint64_t)n.items;
+	return err;
+}
+
 static int publish_item(struct mk_inst *i, struct mk_store *st, const struct mk_jid *service,
 	const struct mk_pubsub_item *item, struct publication p, const char **id_out)
 {
@@ -155,7 +167,8 @@ static const char *svc_old_node_type(struct mk_inst *i)
 int service_start(struct mk_inst *i)
 {
 	static const struct mk_pubsub_svc service = { sizeof service, svc_get, svc_items, svc_publish,
-		svc_retract, svc_configure, svc_remove, svc_may_read, svc_publish_copy, svc_old_node_type };
+		svc_retract, svc_configure, svc_remove, svc_may_read, svc_publish_copy, svc_old_node_type,
+		svc_count_items };
 
 	return mk_service_offer(i, "pubsub", 1, &service);
 }

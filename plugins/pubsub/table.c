@@ -682,7 +682,8 @@ int items_change(struct call *c, const struct node *n, const struct item *add, c
 		item_row(c, n->name, &gone[k], row);
 		place_row(c, n->name, &gone[k], row + I_COLUMNS);
 		w[writes++] = (struct mk_write){ MK_WRITE_DELETE, &item_table, row, 0 };
-		w[writes++] = (struct mk_write){ MK_WRITE_DELETE, &place_table, row + I_COLUMNS, 0 };
+		if (add == NULL || !mk_streq(add->id, gone[k].id))
+			w[writes++] = (struct mk_write){ MK_WRITE_DELETE, &place_table, row + I_COLUMNS, 0 };
 	}
 	if (add != NULL) {
 		item_row(c, n->name, add, item);

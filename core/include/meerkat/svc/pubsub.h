@@ -70,6 +70,12 @@ struct mk_pubsub_svc {
 	/* What MongooseIM's mod_pubsub_old calls the type of the service's nodes; static. NULL
 	 * with `pep: yes`, which stands for its newer module. Any thread. */
 	const char *(*old_node_type)(struct mk_inst *i);
+
+	/* ---- in jobs again; NULL if the plugin that offers them is older ---- */
+
+	/* How many items a node stores, including expired ones. It reads none of them. */
+	int (*count_items)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *service,
+		const char *node, uint64_t *n_out);
 };
 
 static inline int mk_pubsub_publish_copy(const struct mk_pubsub_svc *svc, struct mk_inst *i,
