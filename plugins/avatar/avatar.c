@@ -3,7 +3,7 @@
  * vCards (XEP-0054, XEP-0153)
  *
  * Runs in the job that has stored a picture at one place, and stores it at the other. The copy back
- * finds the same picture, so there is no loop. Everybody can read the vCard, so its picture is
+ * is left out, or finds the same picture. Everybody can read the vCard, so its picture is
  * removed when the one in PEP is withdrawn, restricted, or replaced by one that can't be copied.
  */
 #include <meerkat/auth.h>
@@ -20,6 +20,7 @@
 #define NS_VCARD    "vcard-temp"
 
 enum { MAX_INFOS = 8 };                /* formats of one picture that are tried */
+enum { START_DIGITS = 16 };            /* of Base64, which tell the format      */
 
 struct avatar_conf { bool only_open; };
 
@@ -54,20 +55,41 @@ static void note(struct mk_inst *i, int err, unsigned what, const struct mk_jid 
 
 struct picture { const uint8_t *p; size_t n; struct mk_str base64; };
 
+static struct mk_str without_space(struct mk_arena *a, struct mk_str text)
+{
+	char *dense = mk_arena_strndup(a, text.p, text.n);
+	const char *from = dense;
+	size_t n = 0;
+
+	for (size_t run; *from != '\0'; from += run, n += run) {
+		from += strspn(from, " \t\r\n");
+		run = strcspn(from, " \t\r\n");
+		memmove(dense + n, from, run);
+	}
+	return (struct mk_str){ dense, n };
+}
+
 /* false: it is no Base64, or empty. */
 static bool decode(struct mk_arena *a, struct mk_str text, struct picture *out)
 {
-	char *dense = mk_arena_alloc(a, text.n + 1);
-	uint8_t *bytes = mk_arena_alloc(a, 3 * (text.n / 4) + 4);
-	size_t n = 0;
-	int len;
+	const struct mk_str dense = without_space(a, text);
+	uint8_t *bytes = mk_arena_alloc(a, 3 * (dense.n / 4) + 4);
+	const int len = mk_base64_decode(bytes, dense.p, dense.n);
 
-	for (size_t k = 0; k < text.n; k++)
-		if (strchr(" \t\r\n", text.p[k]) == NULL)
-			dense[n++] = text.p[k];
-	len = mk_base64_decode(bytes, dense, n);
-	*out = (struct picture){ bytes, len > 0 ? (size_t)len : 0, { dense, n } };
+	*out = (struct picture){ bytes, len > 0 ? (size_t)len : 0, dense };
 	return len > 0;
+}
+
+/* The same for text that is known to be valid, but out->p has only the bytes that type_of needs. */
+static bool decode_start(struct mk_arena *a, struct mk_str text, struct picture *out)
+{
+	const struct mk_str dense = without_space(a, text);
+
+	if (!decode(a, (struct mk_str){ dense.p, dense.n < START_DIGITS ? dense.n : START_DIGITS }, out))
+		return false;
+	out->n = dense.n / 4 * 3 - (dense.p[dense.n - 1] == '=') - (dense.p[dense.n - 2] == '=');
+	out->base64 = dense;
+	return true;
 }
 
 /* XEP-0153 5: what the data says counts, not what is written beside it. NULL: the format is not known. */
@@ -290,6 +312,9 @@ static bool is_announced(struct mk_inst *i, struct mk_store *st, const struct mk
 	return svc != NULL && svc->get(pi, st, user, NS_METADATA, NULL, &now) == 0 && names(now.payload, id);
 }
 
+/* Set while this thread copies a picture to PEP, which then needs no copy back. */
+static _Thread_local bool is_copying;
+
 static void pep_changed(struct mk_inst *i, struct mk_store *st, enum mk_pubsub_event what,
 	const struct mk_jid *service, const char *node, const struct mk_pubsub_item *item,
 	const struct mk_jid *by)
@@ -297,6 +322,8 @@ static void pep_changed(struct mk_inst *i, struct mk_store *st, enum mk_pubsub_e
 	bool is_emptied = what == MK_PUBSUB_PUBLISHED && mk_streq(node, NS_METADATA) && !mk_jid_is_bare(by) &&
 	                  item != NULL && item->payload != NULL && mk_elem_first(item->payload) == NULL;
 
+	if (is_copying)
+		return;
 	/* First, since a directory's picture comes back with the next step. */
 	if (is_emptied)
 		delete_data(i, st, service);
@@ -386,9 +413,11 @@ static void vcard_changed(struct mk_inst *i, struct mk_store *st, const struct m
 	}
 	photo = mk_elem_child(c->vcard, "PHOTO", NS_VCARD);
 	if (names(now.payload, c->photo) ||
-	    !decode(mk_store_arena(st), mk_elem_child_text(photo, "BINVAL", NS_VCARD), &p))
+	    !decode_start(mk_store_arena(st), mk_elem_child_text(photo, "BINVAL", NS_VCARD), &p))
 		return;
+	is_copying = true;
 	r = publish(pi, svc, st, c->user, c->photo, &p, type_in(mk_store_arena(st), photo, &p));
+	is_copying = false;
 	note(i, r, TO_PEP, c->user);
 	/* The account's quota is used up: no picture is better than the replaced one. */
 	if (r == -MK_ELIMIT && names(now.payload, NULL))
