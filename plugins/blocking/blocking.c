@@ -75,8 +75,17 @@ static void get_done(struct mk_inst *i, struct mk_iq_req *r, int err)
 	mk_iq_result(r, g->answer);
 }
 
-static enum mk_verdict on_get(struct mk_inst *, struct mk_iq_req *r)
+static enum mk_verdict on_get(struct mk_inst *i, struct mk_iq_req *r)
 {
+	const struct lists *l;
+
+	if (memory_find(i, mk_entity_find(mk_iq_to(r)), mk_iq_to(r), &l)) {
+		struct mk_elem *answer = mk_elem_new(mk_iq_arena(r), "blocklist", NS_BLOCKING);
+
+		lists_each_blocked(l, add_blocked, answer);
+		mk_iq_result(r, answer);
+		return MK_DONE;
+	}
 	*mk_iq_data(r) = mk_arena_alloc(mk_iq_arena(r), sizeof(struct get));
 	return mk_iq_job_then(r, get_work, get_done);
 }
@@ -93,17 +102,22 @@ static struct mk_elem *push_of(const struct change *c)
 	return push;
 }
 
+static const char *default_name(const struct change *c, const struct mk_elem *d)
+{
+	return document_default(d) != NULL ? mk_arena_strdup(c->arena, document_default(d)) : NULL;
+}
+
 static uint16_t edit_block(struct change *c, struct mk_elem *d)
 {
 	document_block(c->arena, d, c->jid, c->jids_n);
 	c->block = push_of(c);
-	c->list = document_default(d);
+	c->list = default_name(c, d);
 	return 0;
 }
 
 static uint16_t edit_unblock(struct change *c, struct mk_elem *d)
 {
-	c->list = document_default(d);
+	c->list = default_name(c, d);
 	document_unblock(d, c->jid, c->jids_n);
 	c->unblock = push_of(c);
 	return 0;

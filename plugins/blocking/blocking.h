@@ -59,6 +59,9 @@ enum mk_store_status document_read(struct mk_store *st, const struct mk_jid *acc
 	struct mk_elem **out, uint64_t *version_out);
 enum mk_store_status document_write(struct mk_store *st, const struct mk_jid *account,
 	struct mk_str text, uint64_t version);
+/* Gives l, which may be NULL, the contacts if it needs them. 0, or -MK_E... */
+int lists_read_contacts(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
+	struct lists *l);
 /* The lists of a document, with the contacts if they need them. 0, or -MK_E... */
 int lists_make(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
 	const struct mk_elem *d, struct lists **out);
@@ -93,7 +96,7 @@ bool active_is_used(const struct mk_session *s);
 struct change {
 	struct mk_arena *arena;        /* holds it                              */
 	struct mk_jid *account;        /* bare; ref                             */
-	/* Changes d, of arena. 0, or enum mk_stanza_error. May run again. */
+	/* Changes d, which ends with the job. 0, or enum mk_stanza_error. May run again. */
 	uint16_t (*edit)(struct change *c, struct mk_elem *d);
 	const struct mk_elem *request; /* copy of the payload                   */
 	const char *const *jid;        /* of a block command                    */
@@ -118,6 +121,9 @@ struct change {
 struct change *change_new(struct mk_iq_req *r);
 void change_free(struct change **c);
 enum mk_verdict change_run(struct mk_inst *i, struct mk_iq_req *r, struct change *c);
+/* Adds to *push, which is made in a if needed, the addresses that `blocks` blocks and `other` does not. */
+void change_add_difference(struct mk_arena *a, const struct lists *blocks, const struct lists *other,
+	const char *name, struct mk_elem **push);
 /* Pushes payload, unless it is NULL, to all sessions of e, or only to those that use privacy lists. */
 void change_push(const struct mk_entity *e, const struct mk_elem *payload, bool is_for_all);
 /* Sends the presence updates that follow from a change of the list in force for s alone. */

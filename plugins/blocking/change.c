@@ -81,35 +81,36 @@ static void add_difference(const char *jid, void *arg)
 	mk_elem_set(mk_elem_add(*d->push, "item", NULL), "jid", jid);
 }
 
-/* Adds to *push the addresses that `blocks` blocks and `other` does not. */
-static void push_difference(struct mk_arena *a, const struct mk_elem *blocks, const struct mk_elem *other,
+static void add_known(const char *jid, void *arg) { addresses_add(&((struct difference *)arg)->known, jid); }
+
+void change_add_difference(struct mk_arena *a, const struct lists *blocks, const struct lists *other,
 	const char *name, struct mk_elem **push)
 {
 	struct difference d = { { .arena = a }, name, push };
 
-	addresses_add_blocked(&d.known, other);
+	lists_each_blocked(other, add_known, &d);
 	for (const struct mk_elem *e = *push != NULL ? mk_elem_first(*push) : NULL; e != NULL;
 	     e = mk_elem_next(e))
 		addresses_add(&d.known, mk_elem_attr(e, "jid"));
-	document_each_blocked(blocks, add_difference, &d);
+	lists_each_blocked(blocks, add_difference, &d);
 	addresses_fini(&d.known);
 }
 
 /* XEP-0191 5: clients that know only the block list see what became of it. */
-static void find_pushes(struct change *c, const struct mk_elem *before, const struct mk_elem *after)
+static void find_pushes(struct change *c)
 {
 	/* A blocking command that leaves the default list in place has changed only what it names. */
 	if (mk_elem_is(c->request, NULL, NS_BLOCKING) &&
-	    mk_streq(document_default(before), document_default(after)))
+	    mk_streq(lists_default(c->before), lists_default(c->after)))
 		return;
-	push_difference(c->arena, after, before, "block", &c->block);
+	change_add_difference(c->arena, c->after, c->before, "block", &c->block);
 	/* An empty <unblock/> already says that nobody is blocked. */
 	if (c->unblock == NULL || mk_elem_first(c->unblock) != NULL)
-		push_difference(c->arena, before, after, "unblock", &c->unblock);
+		change_add_difference(c->arena, c->before, c->after, "unblock", &c->unblock);
 }
 
-static enum mk_store_status try(struct mk_inst *i, struct mk_store *st, struct change *c,
-	struct mk_elem **before_out, struct mk_elem **after_out)
+/* *d gets the changed document, in the job's arena. */
+static enum mk_store_status try(struct mk_inst *i, struct mk_store *st, struct change *c, struct mk_elem **d)
 {
 	const struct blocking_conf *conf = mk_inst_conf(i);
 	struct mk_str text = MK_STR_NONE;
@@ -117,18 +118,22 @@ static enum mk_store_status try(struct mk_inst *i, struct mk_store *st, struct c
 	enum mk_store_status s;
 
 	c->mark = memory_mark(i, c->account);
-	s = document_read(st, c->account, before_out, &version);
+	s = document_read(st, c->account, d, &version);
 	if (s != MK_STORE_OK)
 		return s;
-	*after_out = mk_elem_copy(c->arena, *before_out);
-	c->error = c->edit(c, *after_out);
+	const uint32_t had = document_count(*d);
+
+	lists_free(&c->before);
+	c->before = lists_new(*d, NULL);
+	c->error = c->edit(c, *d);
 	if (c->error != 0)
 		return MK_STORE_OK;
-	if (mk_elem_first(*after_out) != NULL)
-		text = mk_elem_write(c->arena, *after_out);
+	if (mk_elem_first(*d) != NULL)
+		text = mk_elem_write(mk_store_arena(st), *d);
+	const uint32_t has = document_count(*d);
+
 	/* A user who is over a lowered limit can still remove items. */
-	if (text.n > LISTS_MAX || (document_count(*after_out) > conf->max_items &&
-	                          document_count(*after_out) > document_count(*before_out))) {
+	if (text.n > LISTS_MAX || (has > conf->max_items && has > had)) {
 		c->error = MK_ERR_RESOURCE_CONSTRAINT;
 		c->error_text = text.n > LISTS_MAX ? "Block and privacy lists may take 256 KB together"
 			: mk_quota_text(i, &blocking_quota, mk_arena_alloc(c->arena, MK_QUOTA_TEXT));
@@ -144,21 +149,22 @@ static int work(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 {
 	struct change *c = *mk_iq_data(r);
 	enum mk_store_status s = MK_STORE_CONFLICT;
-	struct mk_elem *before = NULL, *after = NULL;
+	struct mk_elem *d = NULL;
 	int err;
 
 	MK_UPDATE(&blocking_table, mk_jid_domain(c->account), mk_jid_local(c->account),
 		s == MK_STORE_CONFLICT)
-		s = try(i, st, c, &before, &after);
+		s = try(i, st, c, &d);
 	if (s != MK_STORE_OK)
 		return s == MK_STORE_RETRY || s == MK_STORE_CONFLICT ? -MK_EAGAIN : -MK_EIO;
 	if (c->error != 0)
 		return 0;
-	err = lists_make(i, st, c->account, before, &c->before);
+	c->after = lists_new(d, c->before);
+	err = lists_read_contacts(i, st, c->account, c->before);
 	if (err >= 0)
-		err = lists_make(i, st, c->account, after, &c->after);
+		err = lists_read_contacts(i, st, c->account, c->after);
 	if (!mk_workaround(i, &wa_pushes) || mk_elem_is(c->request, NULL, NS_BLOCKING))
-		find_pushes(c, before, after);
+		find_pushes(c);
 	if (mk_elem_is(c->request, "block", NS_BLOCKING))
 		c->refused_reports = reports_keep(i, st, c->account, c->request);
 	return err;

@@ -182,11 +182,6 @@ static void addresses_add_list(struct addresses *a, const struct mk_elem *list)
 	}
 }
 
-void addresses_add_blocked(struct addresses *a, const struct mk_elem *d)
-{
-	addresses_add_list(a, document_list(d, document_default(d)));
-}
-
 void addresses_fini(struct addresses *a) { mk_map_fini(&a->map); }
 
 void document_each_blocked(const struct mk_elem *d, void (*fn)(const char *jid, void *arg), void *arg)

@@ -36,8 +36,6 @@ struct addresses { struct mk_arena *arena; struct mk_map map; };
 bool addresses_have(const struct addresses *a, const char *jid);
 /* false: the set has it already. */
 bool addresses_add(struct addresses *a, const char *jid);
-/* Adds the block list of d. */
-void addresses_add_blocked(struct addresses *a, const struct mk_elem *d);
 void addresses_fini(struct addresses *a);
 /* Calls fn for each blocked address. */
 void document_each_blocked(const struct mk_elem *d, void (*fn)(const char *jid, void *arg), void *arg);

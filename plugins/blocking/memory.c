@@ -67,24 +67,31 @@ static void add_contact(const struct mk_roster_item *item, void *arg)
 	lists_add_contact(arg, item->contact, item->flags, item->groups, item->groups_n);
 }
 
-int lists_make(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
-	const struct mk_elem *d, struct lists **out)
+int lists_read_contacts(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
+	struct lists *l)
 {
-	struct lists *l = lists_new(d);
 	struct mk_inst *ri;
 	const struct mk_roster_svc *r = mk_service_get(i, "roster", 1, &ri);
 	int err;
 
-	if (lists_need_contacts(l) && r != NULL) {
-		err = r->items(ri, st, account, MK_ROSTER_LISTED, add_contact, l);
-		if (err < 0) {
-			lists_free(&l);
-			return err;
-		}
-		lists_sort_contacts(l);
-	}
-	*out = l;
-	return 0;
+	if (!lists_need_contacts(l) || r == NULL)
+		return 0;
+	err = r->items(ri, st, account, MK_ROSTER_LISTED, add_contact, l);
+	lists_sort_contacts(l);
+	return err < 0 ? err : 0;
+}
+
+int lists_make(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
+	const struct mk_elem *d, struct lists **out)
+{
+	struct lists *l = lists_new(d, NULL);
+	int err = lists_read_contacts(i, st, account, l);
+
+	if (err < 0)
+		lists_free(&l);
+	else
+		*out = l;
+	return err;
 }
 
 int lists_read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,

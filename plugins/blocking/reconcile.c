@@ -11,31 +11,14 @@
 
 /* ---- the difference ------------------------------------------------------------------------ */
 
-struct difference { struct addresses known; const char *name; struct mk_elem *push; };
-
-static void add_known(const char *jid, void *arg) { addresses_add(&((struct difference *)arg)->known, jid); }
-
-static void add_if_new(const char *jid, void *arg)
-{
-	struct difference *d = arg;
-
-	if (!addresses_add(&d->known, jid))
-		return;
-	if (d->push == NULL)
-		d->push = mk_elem_new(d->known.arena, d->name, NS_BLOCKING);
-	mk_elem_set(mk_elem_add(d->push, "item", NULL), "jid", jid);
-}
-
 /* Pushes the addresses that `blocks` blocks and `other` does not. */
 static void push_difference(const struct mk_entity *e, const struct lists *blocks, const struct lists *other,
 	const char *name)
 {
-	struct difference d = { { .arena = mk_turn_arena() }, name, NULL };
+	struct mk_elem *push = NULL;
 
-	lists_each_blocked(other, add_known, &d);
-	lists_each_blocked(blocks, add_if_new, &d);
-	addresses_fini(&d.known);
-	change_push(e, d.push, true);
+	change_add_difference(mk_turn_arena(), blocks, other, name, &push);
+	change_push(e, push, true);
 }
 
 struct changed { const struct mk_entity *entity; const struct lists *other; bool only_missing; };

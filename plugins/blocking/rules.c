@@ -58,6 +58,8 @@ static uint8_t what_of(const struct mk_elem *item)
 		{ "presence-in", MK_BLOCKING_PRESENCE_IN }, { "presence-out", MK_BLOCKING_PRESENCE_OUT } };
 	uint8_t what = 0;
 
+	if (mk_elem_first(item) == NULL)
+		return RULES_ALL;
 	for (size_t k = 0; k < sizeof kind / sizeof kind[0]; k++)
 		if (mk_elem_child(item, kind[k].name, NULL) != NULL)
 			what |= kind[k].what;
@@ -71,18 +73,36 @@ static uint8_t subscription_of(const char *word)
 	return mk_streq(word, "to") ? MK_ROSTER_TO : mk_streq(word, "from") ? MK_ROSTER_FROM : 0;
 }
 
+/* The rules of an earlier version of a list that have not been met yet. */
+struct earlier { const struct rule *next, *end; };
+
+/* The rule for this address among the next two, since one may have been removed; or NULL. */
+static const struct rule *earlier_take(struct earlier *e, const char *address)
+{
+	for (const struct rule *r = e->next; r != e->end && r - e->next < 2; r++)
+		if (r->jid != NULL && mk_streq(mk_jid_full(r->jid), address)) {
+			e->next = r + 1;
+			return r;
+		}
+	return NULL;
+}
+
 /* false: nobody can have stored such an address; the rule fits nothing. */
-static bool rule_make(struct mk_arena *a, const struct mk_elem *item, struct rule *r)
+static bool rule_make(struct mk_arena *a, const struct mk_elem *item, struct earlier *earlier, struct rule *r)
 {
 	const char *type = mk_elem_attr(item, "type"), *value = mk_elem_attr(item, "value");
 
 	*r = (struct rule){ .type = RULE_EVERYBODY, .denies = mk_streq(mk_elem_attr(item, "action"), "deny"),
 		.what = what_of(item), .blocks = item_blocks(item) != NULL };
 	if (mk_streq(type, "jid")) {
+		const struct rule *same = earlier_take(earlier, value);
+
 		r->type = RULE_ADDRESS;
-		if (value == NULL || mk_jid_parsez(value, &r->jid) < 0)
+		if (same != NULL)
+			r->jid = mk_jid_ref(same->jid);
+		else if (value == NULL || mk_jid_parsez(value, &r->jid) < 0)
 			return false;
-		r->hash = hash(mk_jid_local(r->jid), mk_jid_domain(r->jid));
+		r->hash = same != NULL ? same->hash : hash(mk_jid_local(r->jid), mk_jid_domain(r->jid));
 	} else if (mk_streq(type, "group")) {
 		r->type = RULE_GROUP;
 		r->group = mk_arena_strdup(a, value != NULL ? value : "");
@@ -93,16 +113,19 @@ static bool rule_make(struct mk_arena *a, const struct mk_elem *item, struct rul
 	return true;
 }
 
-static struct list *list_make(struct lists *l, const struct mk_elem *e)
+static struct list *list_make(struct lists *l, const struct mk_elem *e, const struct list *before)
 {
+	struct earlier earlier = { 0 };
 	struct list *list = mk_arena_alloc(l->arena, sizeof *list);
 	size_t n = count_children(e);
 
+	if (before != NULL)
+		earlier = (struct earlier){ before->rule, before->rule + before->n };
 	list->name = mk_arena_strdup(l->arena, mk_elem_attr(e, "name"));
 	list->rule = mk_arena_alloc(l->arena, (n + 1) * sizeof *list->rule);
 	for (const struct mk_elem *c = mk_elem_first(e); c != NULL; c = mk_elem_next(c)) {
 		struct rule *r = &list->rule[list->n];
-		if (!rule_make(l->arena, c, r))
+		if (!rule_make(l->arena, c, &earlier, r))
 			continue;
 		l->needs_contacts |= r->type == RULE_GROUP || r->type == RULE_SUBSCRIPTION;
 		list->n++;
@@ -110,7 +133,7 @@ static struct list *list_make(struct lists *l, const struct mk_elem *e)
 	return list;
 }
 
-struct lists *lists_new(const struct mk_elem *document)
+struct lists *lists_new(const struct mk_elem *document, const struct lists *earlier)
 {
 	const char *dflt = document_default(document);
 	struct list **end;
@@ -124,7 +147,7 @@ struct lists *lists_new(const struct mk_elem *document)
 	for (const struct mk_elem *c = mk_elem_first(document); c != NULL; c = mk_elem_next(c)) {
 		if (!mk_elem_is(c, "list", NULL) || mk_elem_attr(c, "name") == NULL)
 			continue;
-		*end = list_make(l, c);
+		*end = list_make(l, c, lists_in_force(earlier, mk_elem_attr(c, "name")));
 		if (mk_streq((*end)->name, dflt))
 			l->dflt = *end;
 		end = &(*end)->next;
@@ -223,6 +246,11 @@ void lists_each(const struct lists *l, void (*fn)(const char *name, uint64_t has
 {
 	for (const struct list *list = l != NULL ? l->first : NULL; list != NULL; list = list->next)
 		fn(list->name, list_hash(list), arg);
+}
+
+const char *lists_default(const struct lists *l)
+{
+	return l != NULL && l->dflt != NULL ? l->dflt->name : NULL;
 }
 
 void lists_each_blocked(const struct lists *l, void (*fn)(const char *jid, void *arg), void *arg)

@@ -15,8 +15,9 @@
 struct lists;                  /* all of an account                       */
 struct list;                   /* one of them                             */
 
-/* Compiles the document. NULL if it has no lists. */
-struct lists *lists_new(const struct mk_elem *document);
+/* Compiles the document. NULL if it has no lists. The addresses that it has in common with an earlier
+ * version, which may be NULL, are not parsed again. */
+struct lists *lists_new(const struct mk_elem *document, const struct lists *earlier);
 void lists_free(struct lists **l);
 /* About how much memory they hold. l may be NULL. */
 size_t lists_bytes(const struct lists *l);
@@ -34,6 +35,7 @@ void lists_sort_contacts(struct lists *l);
 uint64_t lists_hash(const struct lists *l);
 uint64_t lists_hash_of(const struct lists *l, const char *name);
 void lists_each(const struct lists *l, void (*fn)(const char *name, uint64_t hash, void *arg), void *arg);
+const char *lists_default(const struct lists *l);      /* its name, or NULL     */
 /* The block list (XEP-0191). jid lives as long as l. */
 void lists_each_blocked(const struct lists *l, void (*fn)(const char *jid, void *arg), void *arg);
 

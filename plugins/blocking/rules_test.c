@@ -72,7 +72,7 @@ static void test_an_address_fits_by_the_parts_that_it_has(void **)
 		struct lists *l;
 		assert_int_equal(put(d, mk_arena_printf(a,
 			"<item type='jid' value='%s' action='deny' order='1'/>", t[k].rule)), 0);
-		l = lists_new(d);
+		l = lists_new(d, NULL);
 		if (allows(l, t[k].jid, MK_BLOCKING_MESSAGE_IN) == t[k].fits)
 			fail_msg("%s, %s", t[k].rule, t[k].jid);
 		lists_free(&l);
@@ -87,7 +87,7 @@ static void test_the_first_rule_that_fits_decides(void **)
 	assert_int_equal(put(d, "<item action='deny' order='9'/>"
 		"<item type='jid' value='a@x.lit' action='allow' order='2'><message/><iq/></item>"
 		"<item type='jid' value='x.lit' action='deny' order='1'><iq/></item>"), 0);
-	l = lists_new(d);
+	l = lists_new(d, NULL);
 	assert_true(allows(l, "a@x.lit", MK_BLOCKING_MESSAGE_IN));
 	assert_false(allows(l, "a@x.lit", MK_BLOCKING_IQ_IN));
 	assert_false(allows(l, "a@x.lit", MK_BLOCKING_PRESENCE_OUT));
@@ -106,7 +106,7 @@ static void test_groups_and_subscriptions(void **)
 		"<item type='subscription' value='none' action='deny' order='2'/>"
 		"<item type='subscription' value='both' action='allow' order='3'/>"
 		"<item type='subscription' value='from' action='deny' order='4'/>"), 0);
-	l = lists_new(d);
+	l = lists_new(d, NULL);
 	assert_true(lists_need_contacts(l));
 	lists_add_contact(l, "to@x.lit", MK_ROSTER_TO, NULL, 0);
 	lists_add_contact(l, "from@x.lit", MK_ROSTER_FROM, NULL, 0);
@@ -172,7 +172,7 @@ static void test_a_stored_rule_with_a_bad_address_is_left_out(void **)
 	assert_int_equal(put(d, "<item type='jid' value='a@x.lit' action='deny' order='1'/>"
 		"<item action='deny' order='2'/>"), 0);
 	mk_elem_set(mk_elem_first(document_list(d, "l")), "value", "@x");
-	l = lists_new(d);
+	l = lists_new(d, NULL);
 	lists_each_blocked(l, count, &n);
 	assert_int_equal(n, 0);
 	assert_false(allows(l, "b@x.lit", MK_BLOCKING_MESSAGE_IN));
@@ -191,17 +191,14 @@ static void test_the_block_list_is_a_part_of_the_default_list(void **)
 {
 	static const char *const two[] = { "a@x.lit", "b@x.lit" };
 	struct mk_elem *d = document_new(a);
-	struct addresses left = { .arena = a };
 
 	document_block(a, d, two, 2);
 	document_block(a, d, two, 1);
 	assert_string_equal(document_default(d), BLOCKING_LIST);
 	assert_int_equal(blocked(d), 2);
 	document_unblock(d, two, 1);
-	addresses_add_blocked(&left, d);
-	assert_false(addresses_have(&left, "a@x.lit"));
-	assert_true(addresses_have(&left, "b@x.lit"));
-	addresses_fini(&left);
+	assert_int_equal(blocked(d), 1);
+	assert_string_equal(item_blocks(mk_elem_first(document_list(d, BLOCKING_LIST))), "b@x.lit");
 	/* Nothing is left of a list without items. */
 	document_unblock(d, NULL, 0);
 	assert_null(mk_elem_first(d));
@@ -218,9 +215,34 @@ static void test_the_block_list_is_a_part_of_the_default_list(void **)
 	assert_int_equal(document_count(d), 2);
 }
 
+static void test_an_earlier_version_changes_nothing(void **)
+{
+	static const char *const all[] = { "a@x.lit", "b@x.lit", "x.lit/r", "y.lit", "a@x.lit/r" };
+	struct mk_elem *d = document_new(a);
+	struct lists *earlier = NULL;
+
+	/* From each subset to a very different one. */
+	for (unsigned step = 1; step < 64; step++) {
+		for (unsigned k = 0; k < 5; k++)
+			if (step * 11 >> k & 1)
+				document_block(a, d, &all[k], 1);
+			else
+				document_unblock(d, &all[k], 1);
+		struct lists *l = lists_new(d, earlier), *alone = lists_new(d, NULL);
+
+		lists_free(&earlier);
+		assert_int_equal(lists_hash(l), lists_hash(alone));
+		for (unsigned k = 0; k < 5; k++)
+			assert_int_equal(allows(l, all[k], RULES_ALL), allows(alone, all[k], RULES_ALL));
+		lists_free(&alone);
+		earlier = l;
+	}
+	lists_free(&earlier);
+}
+
 static void test_without_lists_there_is_nothing(void **)
 {
-	assert_null(lists_new(document_new(a)));
+	assert_null(lists_new(document_new(a), NULL));
 	assert_null(lists_in_force(NULL, "any"));
 	assert_false(lists_need_contacts(NULL));
 }
@@ -236,6 +258,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_a_stored_rule_with_a_bad_address_is_left_out, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_the_block_list_is_a_part_of_the_default_list, setup,
 			teardown),
+		cmocka_unit_test_setup_teardown(test_an_earlier_version_changes_nothing, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_without_lists_there_is_nothing, setup, teardown),
 	};
 

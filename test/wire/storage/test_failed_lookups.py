@@ -10,6 +10,7 @@ import pytest
 import mk
 from mk import child, name, push
 from mk.backends import until
+from mk.blocking import block
 from mk.pubsub import Node, Stage, hears, items, ok
 
 MOOD = "urn:example:mood"
@@ -72,7 +73,7 @@ def get(to, xmlns, inner="", element="query"):
     ("roster", get("other", "jabber:iq:last")),
     ("roster", get("other", mk.NS.DISCO_INFO)),
     ("vcard", get("other", "vcard-temp", element="vCard")),
-    ("privacy_lists", get("own", "urn:xmpp:blocking", element="blocklist")),
+    ("privacy_lists", get("own", "jabber:iq:privacy")),
     ("pubsub_node", get("own", "http://jabber.org/protocol/pubsub", "<items node='n'/>", "pubsub")),
 ], ids=lambda value: value.lstrip("<").split()[0])
 def test_a_stanza_gets_a_temporary_error(s, stage, table, stanza):
@@ -80,6 +81,13 @@ def test_a_stanza_gets_a_temporary_error(s, stage, table, stanza):
     with unreadable(s, table):
         ann.send(stanza.format(own=ann.bare, other=bob.jid))
         assert_temporary(ann.until(lambda e: e.get("id") == "q"))
+
+
+def test_a_block_list_that_memory_lacks_gets_a_temporary_error(s, stage):
+    ann = stage.person()
+    block(ann, "spam@example.org")
+    with unreadable(s, "privacy_lists"):
+        assert_temporary(ann.iq("get", "<blocklist xmlns='urn:xmpp:blocking'/>"))
 
 
 def test_no_message_goes_to_somebody_who_may_be_blocked(s, stage):
