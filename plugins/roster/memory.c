@@ -11,6 +11,7 @@
  * clients have missed a push, too. Whether a session is interested is its own slot.
  */
 #include <meerkat/compact.h>
+#include <meerkat/cursor.h>
 #include <meerkat/hash.h>
 #include <meerkat/upgrade.h>
 
@@ -22,13 +23,15 @@
 #define FLAGS_MASK 63u
 
 struct contact {
-	uint32_t at;                   /* its address begins here in the text   */
+	uint32_t at : 31;              /* its address begins here in the text   */
+	uint32_t is_changed : 1;       /* since contacts.marked_since           */
 	uint32_t n : 11, flags : 6;
 	uint32_t groups : 15;          /* hash_groups; 0 after an upgrade       */
 };
 struct contacts {
 	char *text;                    /* all addresses, shortened, in no order */
 	struct mk_str domain;          /* interned: what shortening leaves out  */
+	int64_t marked_since;          /* the version before the first change; 0: none yet */
 	uint32_t text_n, text_size;
 	uint32_t n, size;
 	struct contact v[];            /* sorted by address                     */
@@ -189,7 +192,8 @@ static void insert(struct mk_roster *r, uint32_t at, struct mk_str contact, uint
 		text_size += text_size / 4 + (uint32_t)contact.n + 64;
 	l = resize(r, size, text_size);
 	memmove(&l->v[at + 1], &l->v[at], (l->n - at) * sizeof *l->v);
-	l->v[at] = (struct contact){ l->text_n, contact.n & ADDRESS_MAX, flags & FLAGS_MASK, 0 };
+	l->v[at] = (struct contact){ l->text_n & INT32_MAX, 0, contact.n & ADDRESS_MAX,
+		flags & FLAGS_MASK, 0 };
 	l->n++;
 	memcpy(l->text + l->text_n, contact.p, contact.n);
 	l->text_n += (uint32_t)contact.n;
@@ -255,6 +259,37 @@ bool roster_groups_differ(const struct mk_roster *r, const struct mk_roster_item
 	uint32_t at = place(r->list, mk_strz(item->contact), &found);
 
 	return found && r->list->v[at].groups != hash_groups(item);
+}
+
+static void mark_changed(struct mk_roster *r, struct mk_str contact, int64_t version_before)
+{
+	bool found;
+	uint32_t at = place(r->list, contact, &found);
+
+	if (found)
+		r->list->v[at].is_changed = true;
+	if (found && r->list->marked_since == 0)
+		r->list->marked_since = version_before;
+}
+
+bool roster_changed_since(const struct mk_roster *r, int64_t version, struct mk_arena *a,
+	struct roster_changed *out)
+{
+	const struct contacts *l = r->list;
+	char buffer[ADDRESS_MAX];
+
+	if (l == NULL || l->marked_since == 0 || version < l->marked_since)
+		return false;
+	*out = (struct roster_changed){ .version = r->version, .seq = r->seq,
+		.contact = mk_arena_alloc(a, ROSTER_FEW * sizeof *out->contact) };
+	for (uint32_t k = 0; k < l->n; k++) {
+		if (!l->v[k].is_changed)
+			continue;
+		if (out->n == ROSTER_FEW)
+			return false;
+		out->contact[out->n++] = mk_str_copy(a, whole_address(l, k, buffer));
+	}
+	return true;
 }
 
 /* ---- slots ------------------------------------------------------------------------------ */
@@ -591,6 +626,8 @@ static void update(struct mk_inst *i, struct mk_entity *e, const struct mk_roste
 
 	if (r == NULL)
 		return;
+	const int64_t version_before = r->version;
+
 	if (c->seq == r->seq + 1) {
 		r->seq = c->seq;
 		r->version = c->version;
@@ -602,6 +639,7 @@ static void update(struct mk_inst *i, struct mk_entity *e, const struct mk_roste
 	}
 	roster_set_item(r, &(struct mk_roster_item){ .flags = c->flags, .groups = c->groups,
 		.groups_n = c->groups_n, .contact = mk_arena_strndup(c->arena, contact.p, contact.n) });
+	mark_changed(r, contact, version_before);
 }
 
 void roster_tell(struct mk_inst *i, const struct mk_entity *e, struct mk_roster_change *c)

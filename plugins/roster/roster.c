@@ -58,6 +58,9 @@ struct get {
 	                                * when it is told by pushes             */
 	uint32_t n, newer;
 	bool by_push;
+	bool is_in_memory;             /* memory has the roster, so none is built */
+	bool knows_changes;
+	struct roster_changed changed; /* since `have`, if knows_changes        */
 	int64_t version;
 	struct mk_elem *more;          /* items of other plugins; NULL: none    */
 };
@@ -67,7 +70,8 @@ static void get_one(const struct mk_roster_item *item, void *arg)
 	struct get *g = arg;
 	struct roster_line *k;
 
-	roster_set_item(g->roster, item);
+	if (g->roster != NULL)
+		roster_set_item(g->roster, item);
 	if (!(item->flags & MK_ROSTER_LISTED))
 		return;
 	k = mk_arena_alloc(g->arena, sizeof *k);
@@ -118,6 +122,21 @@ static bool add_more(struct mk_inst *giver, const void *fns, void *arg)
 	return m->err == 0;
 }
 
+/* Whether pushes can bring the client up to date. What was removed before floor can't be told by them. */
+static bool may_push(const struct mk_inst *i, const struct get *g, const struct roster_state *s)
+{
+	return g->have >= s->floor && g->have <= s->version && g->have != 0 &&
+	       !mk_workaround(i, &wa_requests);
+}
+
+/* Whether it is enough to read the contacts that memory has seen change. */
+static bool needs_only_changed(struct mk_inst *i, const struct mk_jid *user, const struct get *g,
+	const struct roster_state *s)
+{
+	return g->knows_changes && g->changed.seq == s->seq && g->changed.version == s->version &&
+	       may_push(i, g, s) && g->changed.n <= s->items / 2 && roster_more(i, user) == ROSTER_MORE_NONE;
+}
+
 static int get_stored(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 {
 	struct get *g = *mk_iq_data(r);
@@ -132,19 +151,26 @@ static int get_stored(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *s
 	if (err < 0)
 		return err;
 	g->version = s.version;
-	g->roster = roster_new(&s);
+	if (needs_only_changed(i, mk_iq_to(r), g, &s)) {
+		err = roster_items_of(st, mk_iq_to(r), g->changed.contact, g->changed.n, get_one, g);
+		g->by_push = true;
+		only_newer(g);
+		return err;
+	}
+	if (!g->is_in_memory)
+		g->roster = roster_new(&s);
 	/* Without a row, nothing was ever written. */
 	err = roster_items_all(i, st, mk_iq_to(r), s.row != MK_NEW, UINT32_MAX, get_one, g);
 	if (err < 0)
 		return err;
 	/* The user has joined a group meanwhile. */
 	if (g->more == NULL && roster_more(i, mk_iq_to(r)) != ROSTER_MORE_NONE) {
-		g->more = mk_elem_new(g->arena, "query", NS_ROSTER);
-		g->have = -1;
+		roster_free(&g->roster);
+		*g = (struct get){ .arena = g->arena, .have = -1,
+			.more = mk_elem_new(g->arena, "query", NS_ROSTER) };
+		return get_stored(i, r, st);
 	}
-	/* What was removed before floor can't be told by pushes. */
-	g->by_push = g->have >= s.floor && g->have <= s.version && g->have != 0 &&
-	             g->newer <= g->n / 2 && !mk_workaround(i, &wa_requests);
+	g->by_push = may_push(i, g, &s) && g->newer <= g->n / 2;
 	if (g->have == s.version) {
 		g->by_push = true;
 		g->newer = 0;
@@ -273,6 +299,8 @@ static enum mk_verdict on_get(struct mk_inst *i, struct mk_iq_req *r)
 		mk_iq_result(r, NULL);
 		return MK_DONE;
 	}
+	g->is_in_memory = roster != NULL && g->more == NULL;
+	g->knows_changes = g->is_in_memory && roster_changed_since(roster, g->have, g->arena, &g->changed);
 	*mk_iq_data(r) = g;
 	return mk_iq_job_then(r, get_stored, get_done);
 }

@@ -51,6 +51,9 @@ int roster_have_subscriber(struct mk_inst *i, struct mk_store *st, const struct 
 	uint32_t n, const struct mk_jid *contact, bool *out);
 int roster_items(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 	uint32_t flags, void (*fn)(const struct mk_roster_item *item, void *arg), void *arg);
+/* The same for those of n bare addresses that have a row. */
+int roster_items_of(struct mk_store *st, const struct mk_jid *user, const struct mk_str *contact, uint32_t n,
+	void (*fn)(const struct mk_roster_item *item, void *arg), void *arg);
 int roster_change(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 	const struct mk_jid *contact, mk_roster_change_fn *fn, void *arg,
 	struct mk_roster_change **out);
@@ -135,6 +138,12 @@ void roster_set(struct mk_roster *r, const char *contact, uint32_t flags);
 void roster_set_item(struct mk_roster *r, const struct mk_roster_item *item);
 bool roster_groups_differ(const struct mk_roster *r, const struct mk_roster_item *item);
 uint32_t roster_find(const struct mk_roster *r, struct mk_str contact);
+/* The contacts that may have changed after a version, up to out->version and out->seq. Removed ones are left
+ * out. False: memory does not know, or they are more than ROSTER_FEW. */
+enum { ROSTER_FEW = 50 };
+struct roster_changed { int64_t version, seq; struct mk_str *contact; uint32_t n; };
+bool roster_changed_since(const struct mk_roster *r, int64_t version, struct mk_arena *a,
+	struct roster_changed *out);
 int64_t roster_version(const struct mk_roster *r);
 
 /* renew: in a cluster, roster_renew, for rosters in memory that have missed a change; otherwise NULL. */

@@ -228,6 +228,32 @@ int roster_items(struct mk_inst *i, struct mk_store *st, const struct mk_jid *us
 	return mk_store_code(c.status);
 }
 
+int roster_items_of(struct mk_store *st, const struct mk_jid *user, const struct mk_str *contact, uint32_t n,
+	void (*fn)(const struct mk_roster_item *item, void *arg), void *arg)
+{
+	struct mk_arena *a = mk_store_arena(st);
+	struct mk_value (*key)[3] = mk_arena_alloc(a, (n + 1) * sizeof *key);
+	const struct mk_value **keys = mk_arena_alloc(a, (n + 1) * sizeof *keys);
+	struct mk_row *rows = mk_arena_alloc(a, (n + 1) * sizeof *rows);
+
+	for (uint32_t k = 0; k < n; k++) {
+		row_key(key[k], user, NULL);
+		key[k][C_CONTACT] = mk_text(contact[k]);
+		keys[k] = key[k];
+	}
+	const int err = mk_store_code(mk_get_many(st, &roster_table, keys, n, rows));
+
+	for (uint32_t k = 0; err == 0 && k < n; k++) {
+		struct mk_roster_item item;
+
+		if (rows[k].v == NULL)
+			continue;
+		row_item(a, rows[k].v, &item);
+		fn(&item, arg);
+	}
+	return err;
+}
+
 /* ---- writing ------------------------------------------------------------------------ */
 
 static bool same_groups(const struct mk_roster_item *a, const struct mk_roster_item *b)
