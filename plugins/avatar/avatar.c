@@ -365,6 +365,13 @@ static int publish(struct mk_inst *pi, const struct mk_pubsub_svc *svc, struct m
 		mk_elem_set(info, "id", id);
 		mk_elem_set(info, "type", type);
 		mk_elem_text_add(data, p->base64);
+		if (svc->publish_copies != NULL) {
+			static const char *const nodes[] = { NS_DATA, NS_METADATA };
+			struct mk_pubsub_item both[] = { item, item };
+
+			both[1].payload = meta;
+			return svc->publish_copies(pi, st, user, nodes, both, open, 3);
+		}
 		r = mk_pubsub_publish_copy(svc, pi, st, user, NS_DATA, &item, open, 3);
 	}
 	item.payload = meta;

@@ -231,54 +231,98 @@ static int find_or_make(struct call *c, const struct publication *p, struct node
 	return err == 0 ? may_replace(c, n, &w, p->id) : err;
 }
 
-struct storing { struct item *item; bool has_id; struct leaving *leaving; };
+/* A publication on its way. */
+struct storing { struct node node; struct item item; struct leaving leaving; bool has_id; };
 
 static int store_item(struct call *c, struct node *n, void *arg)
 {
-	const struct storing *s = arg;
+	struct storing *s = arg;
 
-	return store(c, n, s->item, s->has_id, s->leaving);
+	return store(c, n, &s->item, s->has_id, &s->leaving);
+}
+
+static int storing_init(struct call *c, const struct publication *p, struct storing *s)
+{
+	char token[40];
+
+	*s = (struct storing){ .item = { .id = p->id, .publisher = p->publisher }, .has_id = p->id != NULL };
+	if (p->node == NULL || *p->node == '\0')
+		return refuse(c, MK_ERR_BAD_REQUEST, "nodeid-required", NULL);
+	if (!s->has_id) {
+		mk_token(token, sizeof token, 16);
+		s->item.id = mk_arena_strdup(c->arena, token);
+	}
+	return 0;
+}
+
+static int try_publish(struct call *c, const struct publication *p, struct storing *s)
+{
+	struct node *n = &s->node;
+	int err = find_or_make(c, p, n);
+
+	/* The limit of nodes is checked against what is stored. */
+	if (err == 0 && c->collected != NULL && n->version == MK_NEW)
+		return -MK_ECONFLICT;
+	if (err == 0)
+		err = check(c, n, p, &s->item.payload);
+	if (err == 0 && n->config.is_purged && keeps_items(n) && p->publisher != NULL && !p->is_quiet)
+		err = tie(c, n->name, p->publisher);
+	if (err < 0)
+		return err;
+	if (n->last != 0)
+		mk_uid_seen(n->last);
+	s->item.seq = p->seq == 0 ? mk_uid() : p->seq > n->last ? p->seq : n->last + 1;
+	s->item.is_first = n->items == 0;
+	/* After an error, the event reads them again. */
+	n->has_no_affils = goes_to_contacts(c, n) && affils_exist(c, n) == 0;
+	n->unrestricted_seq = n->has_no_affils ? s->item.seq : 0;
+	return node_store(c, n, store_item, s);
+}
+
+static void announce(struct call *c, const struct publication *p, const struct storing *s)
+{
+	for (uint32_t k = s->leaving.replaced; p->displaced != NULL && k < s->leaving.n; k++)
+		mk_elem_set(mk_elem_add(p->displaced, "item", NULL), "id", s->leaving.v[k].id);
+	if (!p->is_quiet)
+		tell(c, &s->node, &s->item, p->has_item, &s->leaving);
+	tell_watchers(c, MK_PUBSUB_PUBLISHED, p->node, &s->item, p->payload);
 }
 
 int publish(struct call *c, const struct publication *p, const char **id_out)
 {
-	struct item item = { .publisher = p->publisher };
-	struct leaving leaving = { 0 };
-	char token[40];
-	struct node n;
-	int err = -MK_ECONFLICT;
+	struct storing s;
+	int err = storing_init(c, p, &s);
 
-	if (p->node == NULL || *p->node == '\0')
-		return refuse(c, MK_ERR_BAD_REQUEST, "nodeid-required", NULL);
-	mk_token(token, sizeof token, 16);
-	item.id = p->id != NULL ? p->id : mk_arena_strdup(c->arena, token);
-	NODE_UPDATE(c, p->node, err == -MK_ECONFLICT) {
-		err = find_or_make(c, p, &n);
-		if (err == 0)
-			err = check(c, &n, p, &item.payload);
-		if (err == 0 && n.config.is_purged && keeps_items(&n) && p->publisher != NULL && !p->is_quiet)
-			err = tie(c, n.name, p->publisher);
-		if (err < 0)
-			break;
-		if (n.last != 0)
-			mk_uid_seen(n.last);
-		item.seq = p->seq == 0 ? mk_uid() : p->seq > n.last ? p->seq : n.last + 1;
-		item.is_first = n.items == 0;
-		/* After an error, the event reads them again. */
-		n.has_no_affils = goes_to_contacts(c, &n) && affils_exist(c, &n) == 0;
-		n.unrestricted_seq = n.has_no_affils ? item.seq : 0;
-		err = node_store(c, &n, store_item, &(struct storing){ &item, p->id != NULL, &leaving });
-	}
+	if (err < 0)
+		return err;
+	NODE_UPDATE(c, p->node, err == -MK_ECONFLICT)
+		err = try_publish(c, p, &s);
 	if (err < 0)
 		return err == -MK_ECONFLICT ? -MK_EAGAIN : err;
-	for (uint32_t k = leaving.replaced; p->displaced != NULL && k < leaving.n; k++)
-		mk_elem_set(mk_elem_add(p->displaced, "item", NULL), "id", leaving.v[k].id);
 	if (id_out != NULL)
-		*id_out = p->has_item ? item.id : NULL;
-	if (!p->is_quiet)
-		tell(c, &n, &item, p->has_item, &leaving);
-	tell_watchers(c, MK_PUBSUB_PUBLISHED, p->node, &item, p->payload);
+		*id_out = p->has_item ? s.item.id : NULL;
+	announce(c, p, &s);
 	return 0;
+}
+
+int publish_two(struct call *c, const struct publication p[2])
+{
+	struct collected both = { 0 };
+	struct storing s[2];
+	int err = c->at.is_account && !mk_streq(p[0].node, p[1].node) ? 0 : -MK_ECONFLICT;
+
+	c->collected = &both;
+	for (int k = 0; err == 0 && k < 2; k++)
+		if ((err = storing_init(c, &p[k], &s[k])) == 0)
+			err = try_publish(c, &p[k], &s[k]);
+	c->collected = NULL;
+	if (err == 0)
+		err = collected_write(c, &both);
+	if (err == -MK_ECONFLICT)
+		return (err = publish(c, &p[0], NULL)) < 0 ? err : publish(c, &p[1], NULL);
+	for (int k = 0; err == 0 && k < 2; k++)
+		announce(c, &p[k], &s[k]);
+	return err;
 }
 
 /* ---- retracting --------------------------------------------------------------------------- */

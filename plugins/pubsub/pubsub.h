@@ -58,6 +58,7 @@ struct call {
 	const struct mk_elem *request;
 	struct mk_arena *answers;
 	const struct mk_elem *error_payload;   /* <pubsub/> for a refusal, or NULL */
+	struct collected *collected;   /* gets the writes of items_change, or NULL */
 	struct push *push;             /* to be sent before the answer, or NULL */
 };
 /* Initialises c. Returns false if the bare address jid can't have nodes. */
@@ -276,6 +277,9 @@ int items_read(struct call *c, const char *node, const struct span *s, struct it
  * account would have more bytes than it may. */
 int items_change(struct call *c, const struct node *n, const struct item *add, const struct item *gone,
 	uint32_t gone_n);
+/* Changes of several nodes of an account, which are written in one transaction. */
+struct collected { struct mk_write *w; uint32_t n; int64_t bytes; };
+int collected_write(struct call *c, const struct collected *all);
 int items_erase(struct call *c, const char *node);
 
 int affil_get(struct call *c, const char *node, struct mk_str bare, enum affil *out);
@@ -398,6 +402,8 @@ struct publication {
 };
 /* id_out: NULL if the node has no use for one. */
 int publish(struct call *c, const struct publication *p, const char **id_out);
+/* Publishes to two nodes, in one transaction if both are an account's and exist. */
+int publish_two(struct call *c, const struct publication p[2]);
 /* tells: notify subscribers even if the node's configuration does not ask for it. */
 int retract(struct call *c, const char *node, const char *id, bool tells);
 /* Retracts what a client has published since a seq, and notifies subscribers. */

@@ -89,6 +89,15 @@ static int svc_count_items(struct mk_inst *i, struct mk_store *st, const struct 
 	return err;
 }
 
+static void take_item(struct call *c, struct publication *p, const struct mk_pubsub_item *item)
+{
+	p->id = item->id;
+	p->has_item = true;
+	p->publisher = item->publisher;
+	if (item->payload != NULL)     /* a copy has no neighbours               */
+		p->payload = mk_elem_copy(c->arena, item->payload);
+}
+
 static int publish_item(struct mk_inst *i, struct mk_store *st, const struct mk_jid *service,
 	const struct mk_pubsub_item *item, struct publication p, const char **id_out)
 {
@@ -96,11 +105,7 @@ static int publish_item(struct mk_inst *i, struct mk_store *st, const struct mk_
 
 	if (!call_begin(&c, i, st, service, NULL))
 		return -MK_ENOENT;
-	p.id = item->id;
-	p.has_item = true;
-	p.publisher = item->publisher;
-	if (item->payload != NULL)     /* a copy has no neighbours               */
-		p.payload = mk_elem_copy(c.arena, item->payload);
+	take_item(&c, &p, item);
 	return result(&c, publish(&c, &p, id_out));
 }
 
@@ -118,6 +123,23 @@ static int svc_publish_copy(struct mk_inst *i, struct mk_store *st, const struct
 {
 	return publish_item(i, st, service, item, (struct publication){ .node = node,
 		.wish = { .options = options, .n = n }, .is_any_size = true }, NULL);
+}
+
+static int svc_publish_copies(struct mk_inst *i, struct mk_store *st, const struct mk_jid *service,
+	const char *const node[2], const struct mk_pubsub_item item[2],
+	const struct mk_pubsub_option *options, uint32_t n)
+{
+	struct publication p[2];
+	struct call c;
+
+	if (!call_begin(&c, i, st, service, NULL))
+		return -MK_ENOENT;
+	for (int k = 0; k < 2; k++) {
+		p[k] = (struct publication){ .node = node[k], .wish = { .options = options, .n = n },
+			.is_any_size = true };
+		take_item(&c, &p[k], &item[k]);
+	}
+	return result(&c, publish_two(&c, p));
 }
 
 static int svc_retract(struct mk_inst *i, struct mk_store *st, const struct mk_jid *service,
@@ -168,7 +190,7 @@ int service_start(struct mk_inst *i)
 {
 	static const struct mk_pubsub_svc service = { sizeof service, svc_get, svc_items, svc_publish,
 		svc_retract, svc_configure, svc_remove, svc_may_read, svc_publish_copy, svc_old_node_type,
-		svc_count_items };
+		svc_count_items, svc_publish_copies };
 
 	return mk_service_offer(i, "pubsub", 1, &service);
 }

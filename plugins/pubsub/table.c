@@ -652,31 +652,43 @@ static int used_change(struct call *c, int64_t more, struct mk_value *v, struct 
 
 /* Makes the writes together with the change of the owner's sum of bytes, for which w has room. All nodes of
  * an owner share that row, so only a conflict over another row is the caller's. */
-static int write_with_sum(struct call *c, const struct node *n, struct mk_write *w, uint32_t writes,
+static int write_with_sum(struct call *c, const char *creator, struct mk_write *w, uint32_t writes,
 	int64_t more)
 {
-	const struct mk_str owner = c->at.is_account ? c->at.user : mk_strz(n->creator);
+	const struct mk_str owner = c->at.is_account ? c->at.user : mk_strz(creator);
 	struct mk_value used[U_COLUMNS];
 	uint32_t failed = 0;
 	int err = 0;
 
+	if (more == 0 || (!c->at.is_account && creator == NULL))
+		return status(c, mk_batch(c->st, w, writes, NULL));
 	MK_UPDATE(&used_table, c->at.domain, owner, err == -MK_ECONFLICT && failed == writes) {
 		err = c->at.is_account ? used_change(c, more, used, &w[writes])
-			: service_used_change(c, n->creator, more, &w[writes]);
+			: service_used_change(c, creator, more, &w[writes]);
 		if (err == 0)
 			err = status(c, mk_batch(c->st, w, writes + 1, &failed));
 	}
 	return err;
 }
 
+int collected_write(struct call *c, const struct collected *all)
+{
+	return write_with_sum(c, NULL, all->w, all->n, all->bytes);
+}
+
 int items_change(struct call *c, const struct node *n, const struct item *add, const struct item *gone,
 	uint32_t gone_n)
 {
-	struct mk_value node[N_COLUMNS], item[I_COLUMNS], place[P_COLUMNS];
-	struct mk_write *w = mk_arena_alloc(c->arena, (2 * gone_n + 4 + n->config.collections.n) * sizeof *w);
-	uint32_t writes = node_writes(c, n, NULL, node, w);
-	int64_t more = add != NULL ? (int64_t)add->payload.n : 0;
+	const struct collected before = c->collected != NULL ? *c->collected : (struct collected){ 0 };
+	struct mk_value *node = mk_arena_alloc(c->arena, (N_COLUMNS + I_COLUMNS + P_COLUMNS) * sizeof *node);
+	struct mk_value *item = node + N_COLUMNS, *place = item + I_COLUMNS;
+	struct mk_write *w = mk_arena_alloc(c->arena,
+		(before.n + 2 * gone_n + 4 + n->config.collections.n) * sizeof *w);
+	uint32_t writes = before.n + node_writes(c, n, NULL, node, w + before.n);
+	int64_t more = before.bytes + (add != NULL ? (int64_t)add->payload.n : 0);
 
+	for (uint32_t k = 0; k < before.n; k++)
+		w[k] = before.w[k];
 	for (uint32_t k = 0; k < gone_n; k++) {
 		struct mk_value *row = mk_arena_alloc(c->arena, (I_COLUMNS + P_COLUMNS) * sizeof *row);
 		item_row(c, n->name, &gone[k], row);
@@ -693,9 +705,10 @@ int items_change(struct call *c, const struct node *n, const struct item *add, c
 	}
 	for (uint32_t k = 0; k < gone_n; k++)
 		more -= (int64_t)gone[k].stored_bytes;
-	if (more != 0 && (c->at.is_account || n->creator != NULL))
-		return write_with_sum(c, n, w, writes, more);
-	return status(c, mk_batch(c->st, w, writes, NULL));
+	if (c->collected == NULL)
+		return write_with_sum(c, n->creator, w, writes, more);
+	*c->collected = (struct collected){ w, writes, more };
+	return 0;
 }
 
 /* Deletes a range in steps, so that a large one does not block other writers. */

@@ -102,7 +102,7 @@ def set_photo(c, text):
 def test_a_new_photo_is_not_read_back(s, c):
     set_photo(c, "AAAA")
     used = calls(s, lambda k: set_photo(c, base64.b64encode(b"picture %d" % k).decode()))
-    assert used["write"] <= 3
+    assert used["write"] <= 2          # the vCard, and both items of PEP
     assert used["get"] <= 14
 
 
@@ -110,6 +110,7 @@ def test_a_new_photo_is_not_read_back(s, c):
     (b"x", "application/octet-stream"), (b"GIF8", "image/gif"), (b"RIFF1234WEBP", "image/webp"),
     *((b"1234ftypavif" + b"x" * n, "image/avif") for n in (1, 200, 201, 202))], ids=len)
 def test_the_copy_of_a_photo_has_its_size_and_type(c, data, kind):
+    set_photo(c, "AAAA")
     text = base64.b64encode(data).decode()
     set_photo(c, "\n " + "\n\t".join(text[k:k + 7] for k in range(0, len(text), 7)) + " \n")
     assert payload(c, "urn:xmpp:avatar:data").text == text

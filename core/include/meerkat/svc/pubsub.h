@@ -76,6 +76,11 @@ struct mk_pubsub_svc {
 	/* How many items a node stores, including expired ones. It reads none of them. */
 	int (*count_items)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *service,
 		const char *node, uint64_t *n_out);
+	/* publish_copy() of two items to two different nodes, in this order. It mostly takes one
+	 * transaction, but after an error the first one may be published. */
+	int (*publish_copies)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *service,
+		const char *const node[2], const struct mk_pubsub_item item[2],
+		const struct mk_pubsub_option *options, uint32_t n);
 };
 
 static inline int mk_pubsub_publish_copy(const struct mk_pubsub_svc *svc, struct mk_inst *i,
