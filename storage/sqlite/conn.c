@@ -20,6 +20,18 @@ int conn_exec(struct mk_backend_conn *c, const char *sql)
 	return sqlite3_exec(c->h, sql, NULL, NULL, NULL);
 }
 
+int conn_exec_kept(struct mk_backend_conn *c, sqlite3_stmt **kept, const char *sql)
+{
+	int rc = SQLITE_OK;
+
+	if (*kept == NULL)
+		rc = sqlite3_prepare_v3(c->h, sql, -1, SQLITE_PREPARE_PERSISTENT, kept, NULL);
+	if (rc != SQLITE_OK)
+		return rc;
+	sqlite3_step(*kept);
+	return sqlite3_reset(*kept);   /* the step's error, or SQLITE_OK        */
+}
+
 int64_t conn_ask(struct mk_backend_conn *c, const char *sql)
 {
 	sqlite3_stmt *s = NULL;
@@ -98,7 +110,8 @@ void conn_fini(struct mk_backend_conn *c)
 	stmts_drop(c);
 	sqlite3_finalize(c->begin);
 	sqlite3_finalize(c->commit);
-	c->begin = c->commit = NULL;
+	sqlite3_finalize(c->begin_writing);
+	c->begin = c->begin_writing = c->commit = NULL;
 	c->fts5 = NULL;
 	sql_fini(&c->gen);
 	sqlite3_close_v2(c->h);
@@ -162,13 +175,15 @@ int stmt_bind(sqlite3_stmt *s, int at, const struct mk_value *v, uint32_t n)
 
 static struct mk_value column_value(sqlite3_stmt *s, int i, uint16_t type, struct mk_arena *a)
 {
-	if (sqlite3_column_type(s, i) == SQLITE_NULL)
+	sqlite3_value *value = sqlite3_column_value(s, i);     /* usable, as the connection has no mutex */
+
+	if (sqlite3_value_type(value) == SQLITE_NULL)
 		return mk_absent();
 	if (type == MK_INT)
-		return mk_int(sqlite3_column_int64(s, i));
-	const void *p = type == MK_TEXT ? (const void *)sqlite3_column_text(s, i)
-	                                : sqlite3_column_blob(s, i);
-	size_t n = (size_t)sqlite3_column_bytes(s, i);
+		return mk_int(sqlite3_value_int64(value));
+	/* Also for a text, which SQLite would otherwise copy to end it with a NUL. */
+	const void *p = sqlite3_value_blob(value);
+	size_t n = (size_t)sqlite3_value_bytes(value);
 	struct mk_value v = mk_blob(mk_arena_strndup(a, p, n), n);
 	v.type = (uint8_t)type;
 	return v;

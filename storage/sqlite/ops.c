@@ -72,18 +72,11 @@ static enum mk_store_status run_read(struct mk_backend_conn *c, const struct mk_
 	return status_of(c, rc);
 }
 
-static enum mk_store_status run_cached(struct mk_backend_conn *c, sqlite3_stmt **stmt, const char *sql)
-{
-	if (*stmt == NULL)
-		sqlite3_prepare_v3(c->h, sql, -1, SQLITE_PREPARE_PERSISTENT, stmt, NULL);
-	return stmt_run(c, *stmt);
-}
-
 /* In one transaction: by itself each get would take and give back the locks of one. */
 enum mk_store_status op_get_many(struct mk_backend_conn *c, const struct mk_table *t,
 	const struct mk_value *const *keys, uint32_t n, struct mk_arena *a, struct mk_row *out)
 {
-	enum mk_store_status s = run_cached(c, &c->begin, "BEGIN");
+	enum mk_store_status s = status_of(c, conn_exec_kept(c, &c->begin, "BEGIN"));
 	struct sql_shape shape = sql_measure(t);
 	uint32_t alone = 0;            /* keys to be looked for by themselves   */
 
@@ -104,7 +97,7 @@ enum mk_store_status op_get_many(struct mk_backend_conn *c, const struct mk_tabl
 		i++;
 	}
 	/* After a failure the connection is closed. */
-	return s == MK_STORE_OK ? run_cached(c, &c->commit, "COMMIT") : s;
+	return s == MK_STORE_OK ? status_of(c, conn_exec_kept(c, &c->commit, "COMMIT")) : s;
 }
 
 /* All rows of a bound statement (ends it); the one after limit only tells that

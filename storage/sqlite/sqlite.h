@@ -47,7 +47,7 @@ struct mk_backend_conn {
 	struct sql_gen gen;
 	unsigned stmts;
 	struct stmt stmt[STMT_SLOTS];
-	sqlite3_stmt *begin, *commit;  /* of op_get_many, or NULL               */
+	sqlite3_stmt *begin, *begin_writing, *commit;  /* of conn_exec_kept     */
 	fts5_api *fts5;                /* of search.c, or NULL                  */
 	pthread_cond_t wake;           /* of its request, under db->lock        */
 	const struct place *appended, *appended_end;   /* what ROWS_TABLE has   */
@@ -106,6 +106,8 @@ int  conn_init(struct mk_backend_conn *c, struct mk_backend_db *db, bool writes)
 void conn_fini(struct mk_backend_conn *c);
 /* Text to run once, without parameters. */
 int  conn_exec(struct mk_backend_conn *c, const char *sql);
+/* The same for one statement that runs often: it is prepared if *kept is NULL. */
+int  conn_exec_kept(struct mk_backend_conn *c, sqlite3_stmt **kept, const char *sql);
 /* The number that a pragma answers with, or -1. */
 int64_t conn_ask(struct mk_backend_conn *c, const char *sql);
 /*

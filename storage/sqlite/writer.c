@@ -86,7 +86,7 @@ static void run_all(struct mk_backend_db *db, struct request *first)
 		fail_all(first, MK_STORE_RETRY);
 		return;
 	}
-	int rc = conn_exec(w, "BEGIN IMMEDIATE");
+	int rc = conn_exec_kept(w, &w->begin_writing, "BEGIN IMMEDIATE");
 	if (rc != SQLITE_OK) {
 		status_of(w, rc);
 		fail_all(first, MK_STORE_RETRY);
@@ -101,7 +101,7 @@ static void run_all(struct mk_backend_db *db, struct request *first)
 		return;
 	}
 	if (kept) {
-		rc = conn_exec(w, "COMMIT");
+		rc = conn_exec_kept(w, &w->commit, "COMMIT");
 		if (rc == SQLITE_OK) {
 			sweep_written(db);
 			return;
