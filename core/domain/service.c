@@ -113,6 +113,16 @@ static const struct mk_domain *domain_in_any_spelling(struct mk_str name)
 	return n > 0 ? mk_domain_find(normal, (size_t)n) : d;
 }
 
+/* A host type has many services, and some are looked for once for each stanza. This spares most calls of
+ * strcmp. */
+static bool begins_alike(const char *a, const char *b)
+{
+	for (int k = 0; k < 3 && a[k] != '\0'; k++)
+		if (a[k] != b[k])
+			return false;
+	return true;
+}
+
 void mk_service_each(struct mk_inst *, struct mk_str domain, const char *name,
 	unsigned version, bool (*fn)(struct mk_inst *giver, const void *fns, void *arg), void *arg)
 {
@@ -120,7 +130,7 @@ void mk_service_each(struct mk_inst *, struct mk_str domain, const char *name,
 	const struct mk_dispatch *d = mk_dispatch(dom != NULL ? dom->type : mk_global_type);
 
 	for (uint32_t x = 0; x < d->service_count; x++)
-		if (d->services[x].r->version == version &&
+		if (d->services[x].r->version == version && begins_alike(d->services[x].r->name, name) &&
 		    strcmp(d->services[x].r->name, name) == 0 &&
 		    !fn(d->services[x].inst, d->services[x].r->fns, arg))
 			return;
