@@ -41,6 +41,19 @@ static int find(struct mk_inst *, struct mk_cmd *c, struct mk_store *st, struct 
 	return r;
 }
 
+/* For a change of one account. out->members has only its count. */
+static int find_for(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, const struct mk_jid *account,
+	struct group *out)
+{
+	int r = group_name_is_valid(id_of(c).name)
+		? group_refresh_member(i, st, id_of(c), mk_jid_full(account)) : -MK_ENOENT;
+
+	if (r >= 0 && !index_get(mk_store_arena(st), id_of(c), false, out))
+		r = -MK_ENOENT;
+	finish(c, r);
+	return r;
+}
+
 /* A member's presence is shown to the others, and its bookmarks are changed. */
 static int check_rank(struct mk_cmd *c, struct addresses members)
 {
@@ -188,7 +201,7 @@ static int add_room(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, co
 			mk_jid_full(room));
 	if (r == 0)
 		r = group_set_room(i, st, g->id, mk_jid_full(room), true);
-	return finish(c, r < 0 ? r : rooms_update_all(i, st, g->members));
+	return finish(c, r < 0 ? r : rooms_give(i, st, g->members, room));
 }
 
 static int run_add(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
@@ -197,7 +210,7 @@ static int run_add(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	const struct mk_jid *j = mk_cmd_arg_jid(c, "jid");
 	bool is_account = mk_str_eq(mk_jid_domain(j), id_of(c).domain);
 	struct group g;
-	int r = find(i, c, st, &g);
+	int r = is_account ? find_for(i, c, st, j, &g) : find(i, c, st, &g);
 
 	if (r < 0)
 		return r;
@@ -221,7 +234,7 @@ static int run_remove(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	const char *address = mk_jid_full(j);
 	bool is_account = mk_str_eq(mk_jid_domain(j), id_of(c).domain);
 	struct group g;
-	int r = find(i, c, st, &g);
+	int r = is_account ? find_for(i, c, st, j, &g) : find(i, c, st, &g);
 
 	if (r < 0)
 		return r;
@@ -231,10 +244,13 @@ static int run_remove(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	if (r > 0)
 		return mk_cmd_fail(c, -MK_EINVAL, "all accounts of the domain are in the group '%s'",
 			g.id.name);
+	const bool was_in = is_account ? index_has_member(g.id, mk_strz(address))
+		: addresses_have(g.rooms, mk_strz(address));
+
 	r = (is_account ? group_set_member : group_set_room)(i, st, g.id, address, false);
 	if (r == 0)
 		r = rooms_update_all(i, st, is_account ? (struct addresses){ &address, 1 } : g.members);
-	if (r == 0 && !addresses_have(is_account ? g.members : g.rooms, mk_strz(address)))
+	if (r == 0 && !was_in)
 		return mk_cmd_fail(c, -MK_ENOENT, "%s is not in the group '%s'", address, g.id.name);
 	return finish(c, r);
 }

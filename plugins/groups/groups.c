@@ -36,8 +36,9 @@ struct renewing { struct mk_entity *entity; const struct addresses *only; /* NUL
 /*
  * One change renews the rosters of all members. All at once would fill the job queue, and can take memory by
  * the square of their number. So a few chains share the list, and each waits for one roster at a time.
+ * If many accounts have changed, each may be sent as many contacts. Fewer chains keep a worker's turn short.
  */
-enum { CHAINS = 8 };
+enum { CHAINS = 8, CHAINS_FOR_MANY = 2, MANY = 250 };
 struct round { struct mk_arena *arena; struct changed changed; uint32_t n; _Atomic uint32_t next, chains; };
 
 static const char *user_at(const struct round *r, uint32_t k)
@@ -115,8 +116,10 @@ static void push(struct mk_inst *i, void *)
 	r->arena = a;
 	r->changed = index_take_changed(a);
 	r->n = r->changed.accounts.n + r->changed.others.n;
-	r->chains = CHAINS;
-	for (int k = 0; k < CHAINS; k++)
+	const uint32_t chains = r->changed.accounts.n < MANY ? CHAINS : CHAINS_FOR_MANY;
+
+	r->chains = chains;
+	for (uint32_t k = 0; k < chains; k++)
 		renew_next(i, NULL, NULL, r);
 }
 

@@ -66,6 +66,8 @@ extern const struct mk_table group_table, member_table, room_table;
 bool group_name_is_valid(const char *name);
 /* Brings the index up to date. */
 int group_refresh(struct mk_store *st, struct group_id id);
+/* The same, but the other members may stay as they are while the group is far from full. */
+int group_refresh_member(struct mk_inst *i, struct mk_store *st, struct group_id id, const char *address);
 int table_start(struct mk_inst *i);
 
 /* These numbers go between regions. */
@@ -112,6 +114,11 @@ int copy_merge(struct mk_inst *i, struct mk_store *st, struct group_id id, const
 /* The rooms in rows that this region has destroyed since they were added. */
 struct addresses copy_destroyed_rooms(struct mk_store *st, const struct mk_json *rows);
 
+/* ---- connected.c ----------------------------------------------------------------------------- */
+
+/* Those of a sorted list who may have a session on some node. */
+struct addresses connected_among(struct mk_inst *i, struct mk_store *st, struct addresses users);
+
 /* ---- rooms.c: these wait for rooms, so only commands and the plugin's own jobs call them ----- */
 
 extern const struct mk_table given_table;
@@ -122,6 +129,8 @@ int rooms_check(struct mk_inst *i, struct mk_store *st, const struct mk_jid *roo
  * other regions. -MK_ELIMIT. */
 int rooms_update(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user);
 int rooms_update_all(struct mk_inst *i, struct mk_store *st, struct addresses users);
+/* Makes a group's users members of its new room, and updates those who are connected. -MK_ELIMIT. */
+int rooms_give(struct mk_inst *i, struct mk_store *st, struct addresses users, const struct mk_jid *room);
 /* Takes back what users got of a destroyed room, without asking it. */
 int rooms_take_back(struct mk_inst *i, struct mk_store *st, struct addresses users,
 	const struct mk_jid *room);

@@ -4,6 +4,7 @@
  * A table records what each user was given. So she gets a bookmark once, and may then delete it. And when
  * she leaves, she keeps the affiliations and bookmarks that she had without the group.
  */
+#include <meerkat/append.h>
 #include <meerkat/cursor.h>
 #include <meerkat/region.h>
 #include <meerkat/rights.h>
@@ -15,7 +16,7 @@
 
 /* These numbers are stored, and their rows are taken back in this order. */
 enum given { GIVEN_COMPLETE = 1, GIVEN_MEMBERSHIP, GIVEN_BOOKMARK, GIVEN_PASSWORD };
-enum { C_ROOM = 2, C_WHAT, C_SINCE, C_NAME };
+enum { C_ROOM = 2, C_WHAT, C_SINCE, C_NAME, COLUMNS };
 static const struct mk_column columns[] = {
 	{ "domain", MK_TEXT, MK_COL_PARTITION }, { "user", MK_TEXT, MK_COL_PARTITION },
 	{ "room", MK_TEXT, MK_COL_SORT }, { "what", MK_INT, MK_COL_SORT }, { "since", MK_INT, 0 },
@@ -49,11 +50,19 @@ static int read_record(const struct update *u, const struct mk_jid *room, enum g
 	return s > MK_STORE_NOTFOUND ? -MK_EAGAIN : s == MK_STORE_OK;
 }
 
-static int record(const struct update *u, const struct mk_jid *room, enum given what, const char *name)
+static const struct mk_value *record_row(struct mk_store *st, const struct mk_jid *user,
+	const struct mk_jid *room, enum given what, const char *name)
 {
-	const struct mk_value row[] = { mk_text(mk_jid_domain(u->user)), mk_text(mk_jid_local(u->user)),
+	const struct mk_value row[COLUMNS] = { mk_text(mk_jid_domain(user)), mk_text(mk_jid_local(user)),
 		mk_text(mk_jid_bare(room)), mk_int(what), mk_int(mk_wall_ms()),
 		name != NULL ? mk_textz(name) : mk_absent() };
+
+	return memcpy(mk_arena_alloc(mk_store_arena(st), sizeof row), row, sizeof row);
+}
+
+static int record(const struct update *u, const struct mk_jid *room, enum given what, const char *name)
+{
+	const struct mk_value *row = record_row(u->st, u->user, room, what, name);
 
 	return mk_put(u->st, &given_table, row, MK_ANY) == MK_STORE_OK ? 0 : -MK_EAGAIN;
 }
@@ -61,11 +70,9 @@ static int record(const struct update *u, const struct mk_jid *room, enum given 
 static int add_bookmark(const struct update *u, const struct mk_jid *room)
 {
 	const char *name = NULL, *password = NULL;
-	int r;
+	int r = u->muc->describe(u->muc_inst, u->st, room, &name, &password);
 
-	if (u->bookmarks == NULL)
-		r = u->bookmarks->add(u->bookmarks_inst, u->st, u->user, room);
-	else if ((r = u->muc->describe(u->muc_inst, u->st, room, &name, &password)) == 0)
+	if (r == 0)
 		r = u->bookmarks->add_named(u->bookmarks_inst, u->st, u->user, room, name, password);
 	if (r <= 0 || (r = record(u, room, GIVEN_BOOKMARK, name)) < 0)
 		return r;
@@ -101,12 +108,17 @@ static int update_bookmark(const struct update *u, const struct mk_jid *room)
 	return r == 0 && is_renamed ? record(u, room, GIVEN_BOOKMARK, name) : r;
 }
 
+static bool may_own(struct mk_inst *i, const struct mk_jid *user)
+{
+	const struct groups_conf *conf = mk_inst_conf(i);
+
+	return conf->admin_as_owner && mk_account_rights(user) == MK_RIGHTS_SERVER;
+}
+
 /* `setup` creates a family's room before there is an account that could own it. */
 static int give_ownership(const struct update *u, const struct mk_jid *room)
 {
-	const struct groups_conf *conf = mk_inst_conf(u->inst);
-
-	if (!conf->admin_as_owner || mk_account_rights(u->user) != MK_RIGHTS_SERVER)
+	if (!may_own(u->inst, u->user))
 		return 0;
 	const int r = u->muc->set_missing_owner(u->muc_inst, u->st, room, u->user);
 
@@ -251,6 +263,72 @@ int rooms_update_all(struct mk_inst *i, struct mk_store *st, struct addresses us
 	return update_users(i, st, users, NULL);
 }
 
+/* As give() does for one user. -MK_EVERSION: the room can't do it for several. */
+static int give_memberships(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
+	const struct mk_jid *const *users, uint32_t n)
+{
+	MK_SCRATCH(st);
+	struct mk_inst *giver;
+	const struct mk_room_members_svc *muc = mk_service_get(i, "room-members", 1, &giver);
+	enum mk_room_standing standings[MK_ROOM_MEMBERS_MAX];
+	const struct mk_jid *strangers[MK_ROOM_MEMBERS_MAX];
+	const struct mk_value *rows[MK_ROOM_MEMBERS_MAX];
+	uint32_t count = 0;
+
+	if (muc == NULL || muc->standings == NULL || muc->set_members == NULL)
+		return -MK_EVERSION;
+	int r = muc->standings(giver, st, room, users, n, standings);
+
+	for (uint32_t k = 0; k < n && r == 0; k++)
+		if (standings[k] == MK_ROOM_STRANGER) {
+			strangers[count] = users[k];
+			rows[count++] = record_row(st, users[k], room, GIVEN_MEMBERSHIP, NULL);
+		}
+	if (count != 0 && mk_insert_many(st, &given_table, rows, count) != MK_STORE_OK)
+		return -MK_EAGAIN;
+	return count != 0 ? muc->set_members(giver, st, room, strangers, count, true) : r;
+}
+
+/* For at most MK_ROOM_MEMBERS_MAX users. If the room has no place for all, it takes them one by one. */
+static int give_to_some(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
+	struct addresses some)
+{
+	struct mk_jid *users[MK_ROOM_MEMBERS_MAX] = { 0 };
+	uint32_t n = 0;
+
+	for (uint32_t k = 0; k < some.n; k++)
+		if (mk_jid_parsez(some.v[k], &users[n]) == 0 && !mk_region_is_remote(users[n]))
+			n++;
+		else
+			mk_jid_unref(&users[n]);
+	int r = n != 0 ? give_memberships(i, st, room, (const struct mk_jid *const *)users, n) : 0;
+
+	for (uint32_t k = 0; k < n; k++) {
+		if (r == 0 && may_own(i, users[k]))
+			r = update_user(i, st, users[k], NULL);
+		mk_jid_unref(&users[k]);
+	}
+	if (r == -MK_ELIMIT || r == -MK_EVERSION)
+		return update_users(i, st, some, NULL);
+	return r == -MK_ENOENT ? 0 : r;
+}
+
+/* A bookmark takes many writes, and is of no use before a login, which makes it. */
+int rooms_give(struct mk_inst *i, struct mk_store *st, struct addresses users, const struct mk_jid *room)
+{
+	int result = 0;
+
+	for (uint32_t k = 0, n; k < users.n; k += n) {
+		n = users.n - k < MK_ROOM_MEMBERS_MAX ? users.n - k : MK_ROOM_MEMBERS_MAX;
+		const int r = give_to_some(i, st, room, (struct addresses){ users.v + k, n });
+
+		if (r < 0 && r != -MK_ELIMIT)
+			return r;
+		result = first_error(result, r);
+	}
+	return first_error(result, update_users(i, st, connected_among(i, st, users), NULL));
+}
+
 int rooms_take_back(struct mk_inst *i, struct mk_store *st, struct addresses users, const struct mk_jid *room)
 {
 	return update_users(i, st, users, room);
@@ -332,7 +410,7 @@ static struct renaming **find_renaming(const struct mk_jid *room)
 	return at;
 }
 
-/* After a failure, and in other regions, each member's next login catches up. */
+/* For a member who is not connected or in another region, and after a failure, her next login catches up. */
 static void renaming_work(struct mk_inst *i, struct mk_store *st, void *data)
 {
 	const struct renaming *x = data;
@@ -342,7 +420,7 @@ static void renaming_work(struct mk_inst *i, struct mk_store *st, void *data)
 	for (uint32_t k = 0; k < all.n; k++)
 		if (addresses_have(all.v[k].rooms, mk_jid_bare(x->room)) &&
 		    index_get(mk_store_arena(st), all.v[k].id, true, &g))
-			rooms_update_all(i, st, g.members);
+			rooms_update_all(i, st, connected_among(i, st, g.members));
 }
 
 static void on_room_described(struct mk_inst *i, const struct mk_jid *room);

@@ -9,6 +9,7 @@
 #include <meerkat/array.h>
 #include <meerkat/cache.h>
 #include <meerkat/cursor.h>
+#include <meerkat/reads.h>
 #include <meerkat/reconcile.h>
 #include <meerkat/removal.h>
 #include <meerkat/rights.h>
@@ -19,6 +20,8 @@
 
 #define CACHE "mirror"
 enum { NAME_BYTES = 200, PAGE = 1000 };
+/* Free places. Other nodes do not fill so many before this one hears of it. */
+enum { NEARLY_FULL = 20 };
 
 static const struct mk_column group_columns[] = {
 	{ "domain", MK_TEXT, MK_COL_PARTITION }, { "group_name", MK_TEXT, MK_COL_SORT },
@@ -216,6 +219,37 @@ static struct mk_str key_of(struct mk_store *st, struct group_id id)
 int group_refresh(struct mk_store *st, struct group_id id)
 {
 	return mk_table_cache_refresh(cache, st, key_of(st, id));
+}
+
+/* Whether storage has g's own row, its rooms and this one member as the index has them. */
+static bool is_current(struct mk_store *st, const struct group *g, const char *address)
+{
+	const struct mk_value key[] = { mk_text(g->id.domain), mk_textz(g->id.name), mk_textz(address) };
+	struct mk_range range = range_of(st, g->id);
+	struct mk_read reads[] = { { .op = MK_READ_GET, .table = &group_table, .key = key },
+		{ .op = MK_READ_GET, .table = &member_table, .key = key },
+		{ .op = MK_READ_QUERY, .table = &room_table, .key = key, .range = &range } };
+	const struct mk_rows *own = &reads[0].rows, *member = &reads[1].rows, *rooms = &reads[2].rows;
+
+	range.limit = g->rooms.n + 1;
+	if (mk_read_many(st, reads, 3) != MK_STORE_OK || own->n == 0 ||
+	    own->row->v[C_CREATED].as.i != g->created || rooms->n != g->rooms.n || rooms->more ||
+	    (member->n != 0) != index_has_member(g->id, mk_strz(address)))
+		return false;
+	for (uint32_t k = 0; k < rooms->n; k++)
+		if (!addresses_have(g->rooms, mk_value_str(&rooms->row[k].v[C_ADDRESS])))
+			return false;
+	return true;
+}
+
+int group_refresh_member(struct mk_inst *i, struct mk_store *st, struct group_id id, const char *address)
+{
+	const struct groups_conf *conf = mk_inst_conf(i);
+	struct group g;
+
+	return index_get(mk_store_arena(st), id, false, &g) &&
+		g.members.n + NEARLY_FULL < conf->max_members && is_current(st, &g, address)
+		? 0 : group_refresh(st, id);
 }
 
 /* ---- writing --------------------------------------------------------------------------------- */

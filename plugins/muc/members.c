@@ -38,23 +38,48 @@ static int is_persistent(struct mk_inst *i, struct mk_store *st, const struct mk
 	return r < 0 ? r : mk_streq(mk_elem_attr(info, "persistent"), "1");
 }
 
+static int read_standing(const struct mk_elem *e)
+{
+	int64_t value;
+
+	return mk_parse_int(mk_strz(mk_elem_attr(e, "value")), 0, MK_ROOM_ADMIN_OR_OWNER, &value) < 0
+		? -MK_EIO : (int)value;
+}
+
 static int standing(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
 	const struct mk_jid *user)
 {
 	struct mk_elem *question = mk_elem_new(mk_store_arena(st), "standing", NS_OPERATOR);
 	const struct mk_elem *answer;
-	int64_t value;
 	int r;
 
 	mk_elem_set(question, "jid", mk_jid_full(user));
 	r = ask(i, st, room, false, question, &answer);
-	if (r < 0)
-		return r;
-	r = mk_parse_int(mk_strz(mk_elem_attr(answer, "value")), 0, MK_ROOM_ADMIN_OR_OWNER, &value);
-	return r < 0 ? -MK_EIO : (int)value;
+	return r < 0 ? r : read_standing(answer);
 }
 
-void members_answer(struct room *r, const struct mk_elem *question, struct mk_elem *answer)
+/* Version 0.4.0 answers without the items. */
+static int standings(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
+	const struct mk_jid *const *users, uint32_t n, enum mk_room_standing *out)
+{
+	struct mk_elem *question = mk_elem_new(mk_store_arena(st), "standing", NS_OPERATOR);
+	const struct mk_elem *answer;
+	uint32_t count = 0;
+	int r;
+
+	for (uint32_t k = 0; k < n; k++)
+		mk_elem_set(mk_elem_add(question, "item", NULL), "jid", mk_jid_full(users[k]));
+	if ((r = ask(i, st, room, false, question, &answer)) < 0)
+		return r;
+	for (const struct mk_elem *e = mk_elem_first(answer); e != NULL && count < n; e = mk_elem_next(e)) {
+		if ((r = read_standing(e)) < 0)
+			return r;
+		out[count++] = (enum mk_room_standing)r;
+	}
+	return count == n ? 0 : -MK_EVERSION;
+}
+
+static void tell_standing(const struct room *r, const struct mk_elem *question, struct mk_elem *answer)
 {
 	struct mk_jid *user = NULL;
 	enum affil a;
@@ -68,22 +93,38 @@ void members_answer(struct room *r, const struct mk_elem *question, struct mk_el
 	mk_jid_unref(&user);
 }
 
-static int set_affiliation(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
-	const struct mk_jid *user, const char *affiliation)
+void members_answer(struct room *r, const struct mk_elem *question, struct mk_elem *answer)
+{
+	tell_standing(r, question, answer);
+	for (const struct mk_elem *e = mk_elem_first(question); e != NULL; e = mk_elem_next(e))
+		tell_standing(r, e, mk_elem_add(answer, "item", NULL));
+}
+
+static int set_affiliations(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
+	const struct mk_jid *const *users, uint32_t n, const char *affiliation)
 {
 	struct mk_elem *query = mk_elem_new(mk_store_arena(st), "query", NS_MUC_ADMIN);
-	struct mk_elem *item = mk_elem_add(query, "item", NULL);
 	const struct mk_elem *answer;
 
-	mk_elem_set(item, "jid", mk_jid_full(user));
-	mk_elem_set(item, "affiliation", affiliation);
-	return ask(i, st, room, true, query, &answer);
+	for (uint32_t k = 0; k < n; k++) {
+		struct mk_elem *item = mk_elem_add(query, "item", NULL);
+
+		mk_elem_set(item, "jid", mk_jid_full(users[k]));
+		mk_elem_set(item, "affiliation", affiliation);
+	}
+	return n != 0 ? ask(i, st, room, true, query, &answer) : 0;
+}
+
+static int set_members(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
+	const struct mk_jid *const *users, uint32_t n, bool is_member)
+{
+	return set_affiliations(i, st, room, users, n, is_member ? "member" : "none");
 }
 
 static int set_member(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
 	const struct mk_jid *user, bool is_member)
 {
-	return set_affiliation(i, st, room, user, is_member ? "member" : "none");
+	return set_members(i, st, room, &user, 1, is_member);
 }
 
 static int set_missing_owner(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
@@ -97,7 +138,7 @@ static int set_missing_owner(struct mk_inst *i, struct mk_store *st, const struc
 
 	if (r < 0 || mk_elem_child(owners, "item", NULL) != NULL)
 		return r;
-	r = set_affiliation(i, st, room, user, "owner");
+	r = set_affiliations(i, st, room, &user, 1, "owner");
 	return r < 0 ? r : 1;
 }
 
@@ -122,7 +163,7 @@ static int describe(struct mk_inst *i, struct mk_store *st, const struct mk_jid 
 int members_start(struct mk_inst *i)
 {
 	static const struct mk_room_members_svc svc = { sizeof svc, is_persistent, standing, set_member,
-		describe, set_missing_owner };
+		describe, set_missing_owner, standings, set_members };
 
 	return mk_service_offer(i, "room-members", 1, &svc);
 }

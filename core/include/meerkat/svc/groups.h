@@ -46,7 +46,15 @@ struct mk_room_members_svc {
 	/* Makes user the owner if the room has none. 1 if it did, or 0. */
 	int (*set_missing_owner)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
 		const struct mk_jid *user);
+	/* standing() and set_member() for n users, at most MK_ROOM_MEMBERS_MAX. Either may be NULL.
+	 * -MK_EVERSION: the room's node runs a version that has to be asked for each. */
+	int (*standings)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
+		const struct mk_jid *const *users, uint32_t n, enum mk_room_standing *out);
+	/* After -MK_ELIMIT none of them has changed. */
+	int (*set_members)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
+		const struct mk_jid *const *users, uint32_t n, bool is_member);
 };
+#define MK_ROOM_MEMBERS_MAX 100
 
 /* "room-description/1": a stored room tells the plugins that offer it when describe() has a new
  * result. This one function runs on the room's worker. */
