@@ -1312,6 +1312,26 @@ int svc_replace(struct mk_inst *i, struct mk_store *st, const struct mk_jid *own
 	return mk_store_code(s);
 }
 
+/* NOTFOUND if no table that svc_erase empties has a row of this partition. */
+static enum mk_store_status find_any_row(struct mk_store *st, const struct mk_value *partition)
+{
+	static const struct mk_table *const tables[] = { &archive_prefs, &archive_days, &archive_text,
+		&archive_runs, &archive_moved, &archive_old_ids, &archive_box };
+	static const struct mk_range one = { .size = sizeof one, .limit = 1 };
+	enum { N = sizeof tables / sizeof *tables };
+	struct mk_read reads[N];
+
+	for (int k = 0; k < N; k++)
+		reads[k] = (struct mk_read){ .op = MK_READ_COUNT, .table = tables[k], .key = partition,
+			.range = &one };
+	const enum mk_store_status s = mk_read_many(st, reads, N);
+
+	for (int k = 0; k < N; k++)
+		if (s != MK_STORE_OK || reads[k].count != 0)
+			return s;
+	return MK_STORE_NOTFOUND;
+}
+
 int svc_erase(struct mk_inst *i, struct mk_store *st, const struct mk_jid *owner)
 {
 	struct owner o = owner_of(owner);
@@ -1319,12 +1339,17 @@ int svc_erase(struct mk_inst *i, struct mk_store *st, const struct mk_jid *owner
 	enum mk_store_status s = see_appended(st, o);
 
 	(void)i;
+	if (s == MK_STORE_OK)
+		s = see_appended_to(st, o, &archive_text);
+	if (s == MK_STORE_OK)
+		s = find_any_row(st, partition);
+	/* The deletion still has to hide a backdated message that another node writes later. */
+	if (s == MK_STORE_NOTFOUND)
+		return mk_store_code(mk_delete_range(st, &archive_box, partition, NULL, NULL));
 	days_forget();
 	count_forget();
 	if (s == MK_STORE_OK && mk_claim_domain(owner).n != 0)
 		s = room_prefs_erase(st, owner);
-	if (s == MK_STORE_OK)
-		s = see_appended_to(st, o, &archive_text);
 	if (s == MK_STORE_OK)
 		s = mk_delete_range(st, &archive_days, partition, NULL, NULL);
 	if (s == MK_STORE_OK)

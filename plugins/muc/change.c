@@ -204,7 +204,7 @@ static int claim_address(struct work *w, struct mk_store *st)
 	if (err == -MK_EPERM)
 		return refuse(w, err, MK_ERR_RESOURCE_CONSTRAINT, MK_ROOM_IN_DOUBT_TEXT);
 	if (err == 0 && !c->is_moved)
-		err = store_erase(r->inst, st, r->jid, r->conf.has_temporary_archive);
+		err = store_erase_leftover(r->inst, st, r->jid, r->conf.has_temporary_archive);
 	return err < 0 ? err : tombstone_erase(st, r->jid);
 }
 
@@ -228,15 +228,15 @@ static int write_change(struct work *w, struct mk_store *st)
 	if (c->is_destroyed && c->is_moved)
 		return store_erase(r->inst, st, r->jid, false);
 	if (c->is_destroyed)
-		err = tombstone_write(r->inst, st, r->jid, w->change->by, c->venue, c->reason);
-	else if (lasts(r, c) && !r->is_stored)
+		return store_destroy(st, r, c);
+	if (lasts(r, c) && !r->is_stored)
 		err = claim_address(w, st);
 	bool keeps_archive = c->conf != NULL && c->conf->has_temporary_archive;
-	if (err == 0 && (c->is_destroyed || !lasts(r, c)) && !keeps_archive)
+	if (err == 0 && !lasts(r, c) && !keeps_archive)
 		err = mk_tombstone_purge(st, r->jid, NULL, INT64_MAX);
 	if (err < 0)
 		return err;
-	if (c->is_destroyed || !lasts(r, c))
+	if (!lasts(r, c))
 		return store_erase(r->inst, st, r->jid, keeps_archive);
 	return store_write(st, r, c);
 }

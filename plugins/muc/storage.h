@@ -90,6 +90,11 @@ void loaded_apply(struct room *r, struct loaded *l);
 int store_write(struct mk_store *st, const struct room *r, const struct room_change *c);
 /* All rows of a room, and its archive unless keeps_archive. */
 int store_erase(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room, bool keeps_archive);
+/* The same, with the tombstone of a room that c destroys. */
+int store_destroy(struct mk_store *st, const struct room *r, const struct room_change *c);
+/* As store_erase, before a room is first stored, when there is rarely anything to erase. */
+int store_erase_leftover(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
+	bool keeps_archive);
 
 /* ---- store_lists.c ---------------------------------------------------------------------- */
 
@@ -153,9 +158,12 @@ struct tombstone {
 	char *venue, *reason;
 }; /* may be NULL */
 extern const struct mk_table tombstone_table;
-/* In jobs: 0, -MK_EAGAIN or -MK_EIO. by: who destroys the room; venue and reason may be NULL. */
-int tombstone_write(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
-	const struct mk_jid *by, const char *venue, const char *reason);
+enum { TOMBSTONE_ROWS = 2 };
+/* In a job: fills in a tombstone's writes, and returns their number, -MK_EAGAIN or -MK_EIO. by: who destroys
+ * the room; venue and reason may be NULL. */
+int tombstone_prepare(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
+	const struct mk_jid *by, const char *venue, const char *reason, struct mk_write w[TOMBSTONE_ROWS]);
+/* In jobs: 0, -MK_EAGAIN or -MK_EIO. */
 int tombstone_erase(struct mk_store *st, const struct mk_jid *room);
 /* Also -MK_EPERM: who may not create the room. Then *out (may be NULL) is set, for tombstone_clear. */
 int tombstone_check(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,

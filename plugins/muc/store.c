@@ -3,10 +3,12 @@
  */
 #include "tables.h"
 
+#include <meerkat/reads.h>
 #include <meerkat/status.h>
 #include <meerkat/svc/rooms.h>
 
 enum { MOST_WRITES = 9000 };
+enum { TABLES = 4, FEW_AFFILS = 8, ERASE_WRITES = TOMBSTONE_ROWS + TABLES + FEW_AFFILS };
 
 struct batch { struct mk_write *w; uint32_t n, size; struct mk_arena *arena; };
 
@@ -41,33 +43,77 @@ static void batch_vcard(struct batch *b, const struct room *r, const char *vcard
 	v[V_AVATAR] = mk_textz(avatar != NULL ? avatar : "");
 }
 
-int store_erase(struct mk_inst *i, struct mk_store *st, const struct mk_jid *jid, bool keeps_archive)
+/*
+ * Deletes the rows that there are, in one write with the n that w has, unless the room has many affiliations.
+ * The room's own row is first: what is left over belongs to nobody, and goes when one of that name is made.
+ */
+static int delete_rows(struct mk_store *st, const struct mk_jid *jid, struct mk_write w[ERASE_WRITES],
+	uint32_t n)
 {
 	struct mk_str room = mk_strz(mk_jid_full(jid));
-	struct mk_value key = mk_text(mk_claim_domain(jid));
+	const struct mk_value key[2] = { mk_text(mk_claim_domain(jid)), mk_text(room) };
 	const struct mk_value after[2] = { mk_text(room), mk_textz("") };
 	const struct mk_value before[2] = { mk_text(key_behind(mk_store_arena(st), room)),
 		mk_textz("") };
-	struct mk_range range = { .size = sizeof range, .after = after, .before = before };
-	const struct mk_value row[2] = { key, mk_text(room) };
-	uint64_t n;
-	/* The room first: what is left over belongs to nobody, and goes when one of that
-	 * name is made. */
-	enum mk_store_status s = mk_delete(st, &room_table, row);
+	struct mk_range range = { .size = sizeof range, .after = after, .before = before,
+		.limit = FEW_AFFILS };
+	struct mk_read reads[TABLES] = { { .op = MK_READ_GET, .table = &room_table, .key = key },
+		{ .op = MK_READ_GET, .table = &vcard_table, .key = key },
+		{ .op = MK_READ_GET, .table = &activity_table, .key = key },
+		{ .op = MK_READ_QUERY, .table = &affil_table, .key = key, .range = &range } };
+	enum mk_store_status s = mk_read_many(st, reads, TABLES);
+	const bool has_many = reads[TABLES - 1].rows.more;
 
-	if (s == MK_STORE_OK || s == MK_STORE_NOTFOUND)
-		s = mk_delete(st, &vcard_table, row);
-	if (s == MK_STORE_OK || s == MK_STORE_NOTFOUND)
-		s = mk_delete(st, &activity_table, row);
-	if (s == MK_STORE_OK || s == MK_STORE_NOTFOUND)
-		s = mk_delete_range(st, &affil_table, &key, &range, &n);
-	if (s != MK_STORE_OK && s != MK_STORE_NOTFOUND)
-		return mk_store_code(s);
+	for (const struct mk_read *r = reads; r < reads + TABLES - has_many && s == MK_STORE_OK; r++)
+		for (uint32_t k = 0; k < r->rows.n; k++)
+			w[n++] = (struct mk_write){ MK_WRITE_DELETE, r->table, r->rows.row[k].v, MK_ANY };
+	if (s == MK_STORE_OK)
+		s = mk_write_each(st, w, n, NULL);
+	range.limit = 0;
+	if (s == MK_STORE_OK && has_many)
+		s = mk_delete_range(st, &affil_table, key, &range, NULL);
+	return mk_store_failure(s);
+}
+
+/* What other plugins have of a room. */
+static int erase_elsewhere(struct mk_inst *i, struct mk_store *st, const struct mk_jid *jid,
+	bool keeps_archive)
+{
 	int err = mk_room_data_erase(i, st, jid);
+
 	if (err < 0 || keeps_archive)
 		return err;
 	watch_gone(i, st, jid);
 	return archive_erase(i, st, jid);
+}
+
+int store_erase(struct mk_inst *i, struct mk_store *st, const struct mk_jid *jid, bool keeps_archive)
+{
+	struct mk_write w[ERASE_WRITES];
+	int err = delete_rows(st, jid, w, 0);
+
+	return err < 0 ? err : erase_elsewhere(i, st, jid, keeps_archive);
+}
+
+int store_destroy(struct mk_store *st, const struct room *r, const struct room_change *c)
+{
+	struct mk_write w[ERASE_WRITES];
+	const int n = tombstone_prepare(r->inst, st, r->jid, c->by, c->venue, c->reason, w);
+	int err = n < 0 ? n : mk_tombstone_purge(st, r->jid, NULL, INT64_MAX);
+
+	if (err == 0)
+		err = delete_rows(st, r->jid, w, (uint32_t)n);
+	return err < 0 ? err : erase_elsewhere(r->inst, st, r->jid, false);
+}
+
+int store_erase_leftover(struct mk_inst *i, struct mk_store *st, const struct mk_jid *jid, bool keeps_archive)
+{
+	int err = store_erase(i, st, jid, true);
+
+	if (err < 0 || keeps_archive)
+		return err;
+	watch_gone(i, st, jid);
+	return archive_erase_leftover(i, st, jid);
 }
 
 /* What the room's row has after c; see mav_hash. */

@@ -11,6 +11,7 @@
 #include "storage.h"
 
 #include <meerkat/cursor.h>
+#include <meerkat/reads.h>
 #include <meerkat/removal.h>
 #include <meerkat/retention.h>
 #include <meerkat/status.h>
@@ -37,7 +38,7 @@ const struct mk_table tombstone_table = {
 		{ "room venue reason", MK_ADDRESS_NONE, NULL }),
 };
 
-enum { SWEPT_ROWS = 100 };
+enum { SWEPT_ROWS = 100, NEAR_ROWS = 8 };
 
 static void key_make(struct mk_value *v, const struct mk_jid *room, struct mk_str jid)
 {
@@ -69,13 +70,27 @@ static void sweep(const struct muc_conf *c, struct mk_store *st, const struct mk
 		mk_write_each(st, w, n, NULL);
 }
 
-/* Each new tombstone pays for the removal of expired ones on both sides of it. */
+/* Each new tombstone pays for the removal of expired ones on both sides of it, if one of them is near. */
 static void sweep_around(const struct muc_conf *c, struct mk_store *st, const struct mk_value *key)
 {
-	sweep(c, st, key, &(struct mk_range){ .size = sizeof(struct mk_range), .after = key + T_ROOM,
-		.limit = SWEPT_ROWS });
-	sweep(c, st, key, &(struct mk_range){ .size = sizeof(struct mk_range), .before = key + T_ROOM,
-		.limit = SWEPT_ROWS, .backward = true });
+	struct mk_range sides[2] = { { .size = sizeof *sides, .after = key + T_ROOM, .limit = NEAR_ROWS },
+		{ .size = sizeof *sides, .before = key + T_ROOM, .limit = NEAR_ROWS, .backward = true } };
+	struct mk_read near[2];
+
+	for (int side = 0; side < 2; side++)
+		near[side] = (struct mk_read){ .op = MK_READ_QUERY, .table = &tombstone_table, .key = key,
+			.range = &sides[side] };
+	if (mk_read_many(st, near, 2) != MK_STORE_OK)
+		return;
+	for (int side = 0; side < 2; side++) {
+		bool is_due = false;
+
+		for (uint32_t k = 0; k < near[side].rows.n; k++)
+			is_due |= has_expired(c, near[side].rows.row[k].v);
+		sides[side].limit = SWEPT_ROWS;
+		if (is_due)
+			sweep(c, st, key, &sides[side]);
+	}
 }
 
 /* 1 if the owner has as many tombstones as `max_rooms` allows, else 0 or -MK_E... */
@@ -83,14 +98,16 @@ static int has_too_many(const struct muc_conf *c, struct mk_store *st, const str
 	struct mk_str owner)
 {
 	const struct mk_value equals[T_COLUMNS] = { [T_USER] = mk_text(owner) };
-	struct mk_range range = { .size = sizeof range, .equals = equals, .limit = SWEPT_ROWS };
+	const struct mk_range range = { .size = sizeof range, .equals = equals };
 	uint64_t n = 0;
 	int err;
 
 	if (c->max_rooms == 0)
 		return 0;
-	sweep(c, st, key, &range);
-	range.limit = 0;
+	err = mk_store_failure(mk_count_rows(st, &tombstone_table, key, &range, &n));
+	if (err < 0 || n < (uint64_t)c->max_rooms)
+		return err;
+	sweep(c, st, key, &(struct mk_range){ .size = sizeof range, .equals = equals, .limit = SWEPT_ROWS });
 	err = mk_store_failure(mk_count_rows(st, &tombstone_table, key, &range, &n));
 	return err < 0 ? err : n >= (uint64_t)c->max_rooms;
 }
@@ -103,24 +120,29 @@ int tombstone_erase(struct mk_store *st, const struct mk_jid *room)
 		mk_textz("") };
 	struct mk_value key[T_COLUMNS];
 	struct mk_range owners = { .size = sizeof owners, .after = key + T_ROOM, .before = before };
+	struct mk_read reads[2] = { { .op = MK_READ_GET, .table = &tombstone_table, .key = key },
+		{ .op = MK_READ_COUNT, .table = &tombstone_table, .key = key, .range = &owners } };
 	uint64_t n;
 	int err;
 
 	key_make(key, room, MK_STR_NONE);
+	err = mk_store_code(mk_read_many(st, reads, 2));
+	if (err < 0 || reads[0].rows.n + reads[1].count == 0)
+		return err;
 	err = mk_store_failure(mk_delete(st, &tombstone_table, key));
 	return err < 0 ? err : mk_store_failure(mk_delete_range(st, &tombstone_table, key, &owners, &n));
 }
 
-int tombstone_write(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
-	const struct mk_jid *by, const char *venue, const char *reason)
+int tombstone_prepare(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
+	const struct mk_jid *by, const char *venue, const char *reason, struct mk_write w[TOMBSTONE_ROWS])
 {
 	const struct muc_conf *c = mk_inst_conf(i);
 	bool is_operator = mk_jid_bare_eq(by, room);
-	struct mk_value rows[2][T_COLUMNS];
-	struct mk_write w[2];
+	struct mk_value (*rows)[T_COLUMNS] = mk_arena_alloc(mk_store_arena(st),
+		TOMBSTONE_ROWS * sizeof *rows);
 	int err;
 
-	for (int k = 0; k < 2; k++) {
+	for (int k = 0; k < TOMBSTONE_ROWS; k++) {
 		key_make(rows[k], room, k == 0 ? MK_STR_NONE : mk_jid_bare(by));
 		rows[k][T_USER] = rows[k][T_JID];
 		rows[k][T_TIME] = mk_int(mk_retention_start_ms());
@@ -137,7 +159,16 @@ int tombstone_write(struct mk_inst *i, struct mk_store *st, const struct mk_jid 
 			"destroyed max_rooms rooms", "room=%s user=%s", mk_jid_full(room), mk_jid_full(by));
 	if (err != 0)
 		return err < 0 ? err : 0;
-	return mk_store_failure(mk_write_each(st, w, is_operator ? 1 : 2, NULL));
+	return is_operator ? 1 : 2;
+}
+
+static int tombstone_write(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
+	const struct mk_jid *by, const char *venue, const char *reason)
+{
+	struct mk_write w[TOMBSTONE_ROWS];
+	const int n = tombstone_prepare(i, st, room, by, venue, reason, w);
+
+	return n <= 0 ? n : mk_store_failure(mk_write_each(st, w, (uint32_t)n, NULL));
 }
 
 static char *text_or_null(const struct mk_value *v)
