@@ -10,6 +10,7 @@ import hashlib
 import hmac
 import json
 import pathlib
+import re
 import select
 import shutil
 import socket
@@ -95,11 +96,13 @@ class Network(Relay):
     """The way from one app to the server. It can also swallow what either side sends."""
 
     def __init__(self, port: int) -> None:
-        self.swallows_requests = self.swallows_answers = False
+        self.swallows_requests = self.swallows_answers = self.swallows_acknowledgements = False
         super().__init__(socket.create_server(("127.0.0.1", 0)), ("127.0.0.1", port))
         self.url = "ws://127.0.0.1:%d/xmpp-websocket" % self.listener.getsockname()[1]
 
     def alter(self, data: bytes, sends: bool) -> bytes:
+        if self.swallows_acknowledgements and not sends:
+            data = re.sub(rb"(?s)\x81.<a [^>]*/>", b"", data)
         return b"" if (self.swallows_requests if sends else self.swallows_answers) else data
 
     def down(self) -> None:
@@ -107,7 +110,7 @@ class Network(Relay):
         self.cut()
 
     def up(self) -> None:
-        self.swallows_requests = self.swallows_answers = self.refuse = False
+        self.swallows_requests = self.swallows_answers = self.swallows_acknowledgements = self.refuse = False
 
 
 class Node:

@@ -152,6 +152,83 @@ def test_changes_look_the_same_live_and_in_the_history(js, type_):
         live, 0, 0]
 
 
+def test_an_answer_that_overtakes_the_acknowledgement_stands_below_its_question(js):
+    _, bob = js.pair("direct")
+    js.networks["alice"].swallows_acknowledgements = True
+    js("""a.send("question");
+       await until(() => b.messages.length);
+       await Promise.all([b.markRead(), b.react(b.last, ["👍"]), b.send("answer")]);
+       until(() => a.messages.length === 2)""")
+    seen = "a.messages.map(({ text, reactions, read_by }) => [text, reactions, read_by]).slice(0, 2)"
+    right = [["question", {"👍": [bob.jid]}, [bob.jid]], ["answer", {}, []]]
+    assert js(seen) == right
+    js.networks["alice"].up()
+    js("a.send('thanks')")
+    assert js(seen) == right
+
+
+def test_messages_that_cross_get_the_order_of_the_archive(js):
+    js.pair("direct")
+    js("Promise.all([a.load(), b.load()])")
+    # Node reads nothing while it waits, so she writes before his message has arrived.
+    js("""const first = b.send("first");
+       await Promise.resolve();
+       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 500);
+       Promise.all([first, a.send("second")])""")
+    js.add("tablet", js.accounts["alice"])
+    right = js("const chat = tablet.chat(bob.user);\n await chat.load();\n texts(chat)")
+    assert sorted(right) == ["first", "second"]
+    js("until(() => String(texts(a)) === String(right) && a.unread === tablet.unread)", right=right)
+
+
+def test_a_member_who_returns_sees_what_was_said_meanwhile(js, server):
+    _, bob = js.pair("group")
+    js("await b.load();\n a.send('before')")
+    for role, text in ("none", "meanwhile"), ("member", "after"):
+        server.ctl("muc-light", "affiliation", js("a.address"), "--jid", bob.jid, "--affiliation", role)
+        js("a.send(text)", text=text)
+    js("until(() => String(texts(b)) === 'before,meanwhile,after')")
+    js.add("tablet", bob)
+    assert js("[bob.got, b.unread]") == [["before", "after"], js("tablet.unread")]
+
+
+def test_a_group_that_was_opened_before_she_joined_is_read_again(js, server):
+    js.add("alice")
+    bob = js.add("bob")
+    room = js.group("alice")
+    js("await bob.chat(room).load();\n alice.chat(room).send('before')")
+    server.ctl("muc-light", "affiliation", room, "--jid", bob.jid, "--affiliation", "member")
+    js("until(() => String(texts(bob.chat(room))) === 'before')")
+
+
+@both
+def test_the_list_loses_the_edit_of_a_message_that_is_deleted(js, type_):
+    _, bob = js.pair(type_)
+    js("""globalThis.sent = await a.send("result");
+       await a.edit(sent, "another's result");
+       until(() => b.last?.edited)""")
+    js("bob.disconnect()")
+    js.add("tablet", bob)
+    assert js("tablet.chats[0].last.text") == "another's result"
+    js("await a.delete(sent);\n until(() => !tablet.chats[0].last?.text)")
+
+
+def test_line_ends_arrive_as_they_were_written(js):
+    js.pair("direct")
+    text = "one\r\ntwo\r\nthree\rfour\n"
+    assert js("""await a.send({ text, files: [{ url: "https://example.org/a.pdf" }] });
+              await until(() => b.last);
+              b.last.text""", text=text) == text
+
+
+def test_data_with_half_a_character_is_refused(js):
+    js.pair("direct")
+    for data in "{ preview: half }", "{ [half]: 1 }", "{ list: [{ half }] }":
+        got = js("const half = '😀'[0];\n failure(() => a.send({ data: %s }))" % data)
+        assert (got["code"], "U+D83D" in got["message"]) == ("invalid", True)
+    assert js("(await a.send({ data })).data", data={"path": "\\ud83d 😀\1"}) == {"path": "\\ud83d 😀\1"}
+
+
 @both
 def test_history_comes_in_pages_between_live_messages(js, type_):
     _, bob = js.pair(type_)
@@ -476,6 +553,13 @@ def test_an_expired_token_and_a_failing_backend_only_delay_the_connection(js):
     js.networks["alice"].cut()
     assert js("await sent;\n [[...causes].filter(Boolean), alice.errors, alice.error]") == [
         ["unreachable", "unauthorized", "token"], [], None]
+
+
+def test_an_error_page_is_not_taken_for_a_token(js):
+    js.pair("direct")
+    js("void alice.tokens.push('<h1>502</h1>', 'Bad Gateway', '{\"error\":503}')")
+    js.networks["alice"].cut()
+    js("await until(() => alice.connections === 5 && alice.status === 'online');\n a.send('still there')")
 
 
 def test_a_suspended_user_stays_offline_and_is_told(js, server):

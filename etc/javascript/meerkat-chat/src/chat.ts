@@ -65,6 +65,9 @@ export class ChatState implements Chat {
 	#isLoaded = false;
 	#isTrimming = false;
 	#isSearching = false;
+	#isOrderDue = false;
+	/** The key of the notice by which the user has returned to the group, until the archive is read up to it. */
+	#return?: string;
 	#caughtUpIn?: Session;
 	/** The end of the queue of archive queries, which must not overlap. */
 	#reading: Promise<unknown> = Promise.resolve();
@@ -96,6 +99,7 @@ export class ChatState implements Chat {
 				this.#timeline.add(item);
 				this.#outbox.settle(item.key);
 				this.#changed();
+				if (this.#timeline.hasCrossed(item)) this.#putInOrder();
 			},
 			failed: (item, error) => {
 				this.#errors.set(item.key, error);
@@ -216,6 +220,7 @@ export class ChatState implements Chat {
 	setRow(row: InboxRow | undefined): void {
 		const last = row?.last?.entry;
 		this.#row = row;
+		this.#return = undefined;
 		this.#earlierIds.clear();
 		this.unread = row?.unread ?? 0;
 		this.#lastId = last?.kind === "members" ? last.client_id : last?.id;
@@ -228,7 +233,11 @@ export class ChatState implements Chat {
 		if (isUnused && (this.#row?.stamp ?? 0) <= since) return;
 		await this.#read(session, (read) =>
 			this.#timeline.catchUp(read, since, (items) => {
-				for (const item of items) this.#take(item);
+				for (const item of items) {
+					// What was said in her absence is history, not news.
+					if (this.#return === undefined) this.#take(item);
+					else if (item.key === this.#return) this.#return = undefined;
+				}
 				this.#changed();
 			}),
 		);
@@ -249,6 +258,19 @@ export class ChatState implements Chat {
 		const isNews = item.stamp === undefined || item.stamp > this.#host.since();
 		if (isNews) this.#timeline.add(item);
 		this.#take(item);
+		const isMember = ({ jid, role }: Member) => jid === this.#host.user && role !== "none";
+		const hasJoined =
+			item.entry.kind === "members" &&
+			item.entry.members.some(isMember) &&
+			!this.members.some(isMember);
+		if (hasJoined && (this.#isLoaded || this.#timeline.items.length > 1)) {
+			this.#return = item.key;
+			this.#timeline.hasOlder = true;
+			this.#putInOrder();
+		}
+		// An edit in the list does not tell the id by which a deletion names its message.
+		if (item.entry.kind === "delete" && this.#row?.last?.entry.kind === "edit")
+			this.#loadUntil(() => this.messages.length > 0).catch((error) => this.#report(error));
 		this.#changed();
 		this.flush();
 	}
@@ -298,7 +320,7 @@ export class ChatState implements Chat {
 	}
 
 	#fold(first: Item[]): Message[] {
-		return fold([...first, ...this.#timeline.items, ...this.#outbox.items], (key) =>
+		return fold([...first, ...this.#timeline.itemsWith(this.#outbox.items)], (key) =>
 			this.#outbox.get(key) ? "sending" : (this.#errors.get(key) ?? this.#timeline.errorOf(key)),
 		);
 	}
@@ -307,6 +329,21 @@ export class ChatState implements Chat {
 		this.#folded = undefined;
 		this.#host.changed();
 		if (!this.#isLoaded && !this.#isTrimming && this.#timeline.recentCount > KEPT) this.#trim();
+	}
+
+	/** After the queries that run now, since those may have missed the latest entries. */
+	async #putInOrder(): Promise<void> {
+		if (this.#isOrderDue) return;
+		this.#isOrderDue = true;
+		await this.#reading;
+		this.#isOrderDue = false;
+		await this.#host.online((session) => this.catchUp(session)).catch((error) => this.#report(error));
+		if (this.type === "direct" && this.last?.from === this.#host.user) this.unread = 0;
+		this.#host.changed();
+	}
+
+	#report(error: ChatError): void {
+		if (error.code !== "offline") this.#host.report(error);
 	}
 
 	/** Catching up first gives the entries the cursors from which history can be loaded later. */
@@ -397,7 +434,9 @@ export class ChatState implements Chat {
 	}
 
 	/** An entry can name one of the user's messages by the id that it had before the group gave it one. */
-	#prepare({ entry }: OwnItem): void {
+	#prepare(item: OwnItem): void {
+		const { entry } = item;
+		if (this.type === "direct") this.#timeline.sent(item);
 		const named = "reply_to" in entry ? entry.reply_to : entry.target;
 		if (this.type === "group" && named !== null) {
 			const id =
@@ -426,6 +465,7 @@ export class ChatState implements Chat {
 		const role =
 			entry.kind === "members" ? entry.members.find(({ jid }) => jid === user)?.role : undefined;
 		if (role === "none") {
+			this.members = [];
 			this.setRow(undefined);
 			this.#host.list(this, false);
 		} else if (role || entry.kind === "message" || entry.kind === "delete") {

@@ -301,8 +301,15 @@ export class ChatClient {
 		} catch (cause) {
 			throw new ChatError("token", `The token function has failed: ${cause}`, { cause });
 		}
-		if (typeof token === "string" && token.trim()) return token.trim();
-		throw new ChatError("token", "The token function must return a string that is not empty.");
+		if (typeof token !== "string" || !token.trim())
+			throw new ChatError("token", "The token function must return a string that is not empty.");
+		// The server would refuse it, and the client would then give up.
+		if (/[\s<{]/.test(token.trim()))
+			throw new ChatError(
+				"token",
+				"The token function has returned no token, but perhaps an error page.",
+			);
+		return token.trim();
 	}
 
 	/** Messages start to arrive before anything is read, so that none falls between the two. */

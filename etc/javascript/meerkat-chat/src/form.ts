@@ -42,6 +42,8 @@ export interface Item {
 	key: string;
 	/** The server's time in milliseconds, unless the entry has arrived without delay. */
 	stamp?: number;
+	/** Orders what was sent or has arrived live, until the archive gives it a place. */
+	turn?: number;
 	/** In what remains of a deleted message: the `client_id` of the deletion. */
 	deletion?: string;
 }

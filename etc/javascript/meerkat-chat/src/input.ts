@@ -64,8 +64,12 @@ function checkData(data: unknown): Content["data"] {
 		throw new ChatError("invalid", `The data can't be written as JSON: ${cause}`, { cause });
 	}
 	check(json?.startsWith("{"), "The data must be an object.");
-	checkText(json, "The data");
-	return JSON.parse(json);
+	// JSON has escapes for control characters, but the server reads none for half of a character.
+	return JSON.parse(json, (key, value) => {
+		for (const text of typeof value === "string" ? [key, value] : [key])
+			checkText(text.replace(/\p{Cc}/gu, ""), "The data");
+		return value;
+	});
 }
 
 export function checkContent(draft: Draft): Content {

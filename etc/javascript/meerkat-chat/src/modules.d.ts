@@ -38,6 +38,7 @@ declare module "@xmpp/websocket/lib/Connection.js" {
 		open(options: { domain: string }): Promise<void>;
 		restart(): Promise<void>;
 		send(element: Element): Promise<void>;
+		write(text: string): Promise<void>;
 		on(event: "element", listener: (element: Element) => void): void;
 		on(event: "error", listener: (error: Error) => void): void;
 		on(event: "close" | "disconnect", listener: () => void): void;

@@ -38,6 +38,11 @@ class Stream extends Connection {
 	/** None, since the session has its own timer, which it can also cancel. */
 	override timeout = 0;
 
+	/** XML reads a literal carriage return as a line feed, and xmpp.js does not escape it. */
+	override write(text: string): Promise<void> {
+		return super.write(text.replaceAll("\r", "&#13;"));
+	}
+
 	override _onElement(element: Element): void {
 		this.emit("element", element);
 	}

@@ -28,12 +28,28 @@ export class Timeline {
 	#oldest?: string;
 	#newest?: string;
 	#newestStamp?: number;
+	#turns = 0;
+	#lastArrival = 0;
 
-	/** A refused attempt gives way to a later one. */
 	get items(): Item[] {
-		return [...this.#archived, ...this.#recent.values()].filter(
-			(item) => !this.isRefused(item) || !this.has(item.key),
-		);
+		return this.itemsWith([]);
+	}
+
+	/** Also has the user's unconfirmed entries. A refused attempt gives way to a later one. */
+	itemsWith(waiting: Item[]): Item[] {
+		const turnOf = ({ turn }: Item) => turn ?? this.#turns + 1;
+		const recent = [...this.#recent.values(), ...waiting].sort((a, b) => turnOf(a) - turnOf(b));
+		return [...this.#archived, ...recent].filter((item) => !this.isRefused(item) || !this.has(item.key));
+	}
+
+	/** An answer can arrive before the acknowledgement, so an entry gets its place when it is sent. */
+	sent(item: Item): void {
+		item.turn = ++this.#turns;
+	}
+
+	/** Whether something has arrived since the item was sent. Only the archive knows which was first. */
+	hasCrossed({ turn = Infinity }: Item): boolean {
+		return turn < this.#lastArrival;
 	}
 
 	/** Whether there is such an entry that the history does not mark as refused. */
@@ -62,7 +78,10 @@ export class Timeline {
 	}
 
 	add(item: Item): void {
-		if (!this.#hasArchived(item.key)) this.#recent.set(item.key, item);
+		if (this.#hasArchived(item.key)) return;
+		item.turn ??= this.#recent.get(item.key)?.turn;
+		if (item.turn === undefined) item.turn = this.#lastArrival = ++this.#turns;
+		this.#recent.set(item.key, item);
 	}
 
 	remove(key: string): void {
