@@ -12,7 +12,6 @@
 #include "conf/node.h"
 #include "ctl/cmd.h"
 #include "ctl/json_numbers.h"
-#include "ctl/json_plain.h"
 #include "base/ban.h"
 
 /* Casts away const: jansson changes reference counts even for readers. */
@@ -22,11 +21,9 @@ static struct mk_json *out(json_t *j) { return (struct mk_json *)j; }
 int mk_json_read(struct mk_str text, struct mk_diag *d, struct mk_json **result)
 {
 	json_error_t e;
-	json_t *j = mk_json_plain_read(text);
+	json_t *j = json_loadb(text.n != 0 ? text.p : "", text.n,
+		JSON_REJECT_DUPLICATES | JSON_DECODE_ANY, &e);
 
-	if (j == NULL)
-		j = json_loadb(text.n != 0 ? text.p : "", text.n, JSON_REJECT_DUPLICATES | JSON_DECODE_ANY,
-			&e);
 	if (j == NULL) {
 		if (d != NULL)
 			mk_diag_add(d, "line %d, column %d: %s", e.line, e.column, e.text);
@@ -38,8 +35,9 @@ int mk_json_read(struct mk_str text, struct mk_diag *d, struct mk_json **result)
 
 struct mk_str mk_json_write(struct mk_arena *a, const struct mk_json *j)
 {
+	enum { FLAGS = JSON_COMPACT | JSON_ENCODE_ANY };
 	char small[16384], *text;
-	size_t n = mk_json_plain_write(in(j), small, sizeof small);
+	size_t n = json_dumpb(in(j), small, sizeof small, FLAGS);
 
 	mk_assert(n != 0);
 	if (n <= sizeof small) {
@@ -47,7 +45,7 @@ struct mk_str mk_json_write(struct mk_arena *a, const struct mk_json *j)
 	} else {
 		/* Writing it twice spares two copies of a large text. */
 		text = mk_arena_alloc(a, n + 1);
-		mk_json_plain_write(in(j), text, n);
+		json_dumpb(in(j), text, n, FLAGS);
 	}
 	return (struct mk_str){ text, mk_json_shorten_numbers(text, n) };
 }

@@ -9,7 +9,6 @@
 
 #include <meerkat/json.h>
 #include "conf/node.h"
-#include "ctl/json_plain.h"
 
 static void test_a_document_is_made_and_written(void **)
 {
@@ -123,52 +122,10 @@ static void test_any_number_reads_back_as_the_same(void **)
 	}
 }
 
-static void assert_as_jansson(const char *p, size_t n)
-{
-	json_t *wanted = json_loadb(p, n, JSON_REJECT_DUPLICATES | JSON_DECODE_ANY, NULL);
-	char *exact = memcpy(mk_alloc(n + !n), p, n), text[256], own[256];
-	json_t *found = mk_json_plain_read((struct mk_str){ exact, n });
-
-	if (found != NULL)
-		assert_true(json_equal(found, wanted));
-	if (wanted != NULL) {
-		const size_t length = json_dumpb(wanted, text, sizeof text, JSON_COMPACT | JSON_ENCODE_ANY);
-
-		assert_int_equal(mk_json_plain_write(wanted, own, sizeof own), length);
-		assert_memory_equal(own, text, length);
-		assert_int_equal(mk_json_plain_write(wanted, own, 1), length);
-	}
-	json_decref(wanted);
-	json_decref(found);
-	mk_free(exact);
-}
-
-/* With each byte of a document replaced by each other, and with each of its beginnings. */
-static void test_the_short_cuts_agree_with_jansson(void **)
-{
-	char text[] = "[{\"a\":\"x y\",\"b\":[-1,2.5e3,{},[]],\"\":null},\"\\\"\\n\xc3\xa4\",true,false]";
-	json_t *whole = mk_json_plain_read(mk_strz(text));
-
-	assert_int_equal(json_array_size(whole), 4);
-	json_decref(whole);
-	assert_as_jansson("{\"\xc3\xa4\\n\":1}", 10);
-	for (size_t k = 0; k < sizeof text - 1; k++) {
-		const char own = text[k];
-
-		assert_as_jansson(text, k);
-		for (int c = 0; c < 256; c++) {
-			text[k] = (char)c;
-			assert_as_jansson(text, sizeof text - 1);
-		}
-		text[k] = own;
-	}
-}
-
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_a_document_is_made_and_written),
-		cmocka_unit_test(test_the_short_cuts_agree_with_jansson),
 		cmocka_unit_test(test_reading_what_is_there_and_what_is_not),
 		cmocka_unit_test(test_what_is_no_json_is_told_with_its_place),
 		cmocka_unit_test(test_a_fraction_keeps_the_digits_that_were_read),
