@@ -22,9 +22,11 @@
 #include "ctl/server.h"
 #include "domain/carrier.h"
 #include "domain/domain.h"
+#include "loop/budget.h"
 #include "loop/cause.h"
 #include "loop/job.h"
 #include "plugin/async.h"
+#include "plugin/dispatch.h"
 #include "route/nodes.h"
 #include "store/reserve.h"
 #include "route/limits.h"
@@ -208,7 +210,7 @@ static int run_command(const struct search *s, struct mk_cmd *c, struct mk_store
 
 	if (refuse_if_too_large(c) < 0)
 		return c->err;
-	if (route == NULL || strncmp(route, "DELETE ", 7) != 0)
+	if (st == NULL || route == NULL || strncmp(route, "DELETE ", 7) != 0)
 		return s->command->run(s->inst, c, st);
 	mk_reserve_begin_command(s->command->name);
 	int r = s->command->run(s->inst, c, st);
@@ -261,6 +263,7 @@ static void name_damage(struct mk_cmd *c, const char *advice)
 	mk_buf_printf(&c->error, "%sthe database is damaged; %s", separator, advice);
 }
 
+/* st is NULL on a worker. */
 static json_t *run_here(const struct search *s, const struct mk_caller *from, struct mk_store *st)
 {
 	struct mk_cmd c;
@@ -272,7 +275,8 @@ static json_t *run_here(const struct search *s, const struct mk_caller *from, st
 	c.asker = &from->asker;
 	c.is_from_node = from->is_node;
 	c.is_from_region = from->is_region;
-	c.output = from->output;
+	/* Only a job may write a spool. */
+	c.output = st == NULL && from->output != NULL && from->output->may_spool ? NULL : from->output;
 	c.into = from->output != NULL ? &from->output->rows : NULL;
 	if (r == 0 && refuse_if_moving(&c) == 0) {
 		unsigned broadcasts = mk_rights_broadcast_count();
@@ -299,7 +303,8 @@ static json_t *run_here(const struct search *s, const struct mk_caller *from, st
 		json_decref(o);
 		o = is_taken ? json_null() : c.passed_on;
 	}
-	mk_store_job_end(st);
+	if (st != NULL)
+		mk_store_job_end(st);
 	if (c.deferred == NULL)
 		return o;
 	json_decref(o);
@@ -455,12 +460,17 @@ static void take_answer(struct asked *a, json_t *answer)
 	}
 }
 
+static struct mk_caller caller_of(struct asked *a)
+{
+	return (struct mk_caller){ .file = -1, .connection = -1, .asker = a->asker,
+		.output = a->told != NULL ? &a->output : NULL, .is_missing = &a->is_missing,
+		.pending = &a->pending };
+}
+
 static void asked_run(struct mk_job *j, void *thread_data)
 {
 	struct asked *a = MK_CONTAINER(j, struct asked, job);
-	struct mk_caller from = { .file = -1, .connection = -1, .asker = a->asker,
-		.output = a->told != NULL ? &a->output : NULL, .is_missing = &a->is_missing,
-		.pending = &a->pending };
+	const struct mk_caller from = caller_of(a);
 
 	take_answer(a, mk_cmd_run(a->name, a->args, &from, thread_data));
 }
@@ -580,6 +590,51 @@ static void look_begin(struct asked *a)
 	}
 }
 
+/* Among the plugins of the account's own host type, so without the main thread. */
+static bool find_inline(struct search *s, const struct mk_jid *account)
+{
+	const struct mk_domain *domain = mk_domain_of(account);
+	const struct mk_dispatch *d = domain != NULL ? mk_dispatch(domain->type) : NULL;
+
+	for (uint32_t k = 0; d != NULL && k < d->inst_count; k++) {
+		const struct mk_command *const *c = d->insts[k]->module->plugin->commands;
+
+		for (; c != NULL && *c != NULL; c++) {
+			if (!(mk_cmd_who(*c) & MK_CMD_INLINE_FOR_ACCOUNT) || !mk_streq((*c)->name, s->name))
+				continue;
+			s->command = *c;
+			s->inst = d->insts[k];
+			return true;
+		}
+	}
+	return false;
+}
+
+/* False: it is left to a job, which also waits, paces and refuses where that is due. */
+static bool run_inline(struct asked *a)
+{
+	const struct mk_jid *account = a->asker.account;
+	struct search s = { .name = a->name, .args = a->args };
+	const struct mk_caller from = caller_of(a);
+	const mk_usec began = mk_now_usec();
+
+	if (account == NULL || !mk_jid_is_bare(account) || mk_region_others() != 0 ||
+	    mk_is_paused_at(began) || mk_budget_is_paced(mk_cause, began) || !find_inline(&s, account) ||
+	    mk_cmd_place(s.command) != MK_CMD_HERE || mk_cmd_refusal(s.command, s.args, &a->asker) != NULL ||
+	    !mk_inst_enter(s.inst))
+		return false;
+	json_t *answer = run_here(&s, &from, NULL);
+
+	mk_budget_charge(mk_cause, mk_now_usec() - began);
+	if (answer == NULL) {
+		asked_done(&a->job);
+	} else {
+		a->pending = (struct mk_cmd_pending){ .command = s.command, .inst = s.inst };
+		asked_answered(a, answer);
+	}
+	return true;
+}
+
 static const char *copy(struct mk_arena *a, const char *z)
 {
 	return z != NULL ? mk_arena_strdup(a, z) : NULL;
@@ -611,7 +666,8 @@ static void asked_begin(struct mk_inst *i, struct asked *a)
 	uint64_t previous = mk_cause_swap(a->asker.account != NULL ? a->asker.account->bare_hash : mk_cause);
 
 	a->wait = mk_wait_begin(i, asked_tell, a, asked_free);
-	mk_pool_submit_new(mk_cmd_pool, &a->job);
+	if (!run_inline(a))
+		mk_pool_submit_new(mk_cmd_pool, &a->job);
 	mk_cause_swap(previous);
 }
 

@@ -153,7 +153,7 @@ void ask(struct mk_inst *i, const struct mk_jid *about, const char *name, struct
 	mk_region_ask(i, &m, HOME_MS, on_reply, a);
 }
 
-/* On its way from the command's job to a worker. */
+/* On its way from the command to the worker of the address. */
 struct call {
 	struct mk_cmd_deferred *command;
 	const char *name; /* static */

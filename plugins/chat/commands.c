@@ -2,7 +2,8 @@
  * chat/commands.c - meerkatctl chat ..., and the routes below /api/v1/accounts/{user}
  *
  * All names begin with "chat", because a token covers every command with its first word. They run on the
- * node that was asked, so that none of its threads waits for another node.
+ * node that was asked, so that none of its threads waits for another node. When an account asks, they may run
+ * on a worker, with st NULL.
  */
 #include "chat.h"
 
@@ -136,6 +137,11 @@ RUN(push, send_request(i, c, st, "set", compose_push))
 
 /* ---- reading --------------------------------------------------------------------------------- */
 
+static struct mk_arena *scratch(struct mk_store *st)
+{
+	return st != NULL ? mk_store_arena(st) : mk_turn_arena();
+}
+
 struct page {
 	struct parties parties;
 	int64_t limit, after;
@@ -172,7 +178,7 @@ static int run_history(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 		.limit = p.limit,
 		.depth = HISTORY_DEPTH,
 	};
-	const struct mk_jid *owner = history_question(mk_store_arena(st), &h, &question);
+	const struct mk_jid *owner = history_question(scratch(st), &h, &question);
 
 	return ask_for_command(i, c, owner, ASK_HISTORY, question);
 }
@@ -185,8 +191,8 @@ static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	if (r < 0)
 		return r;
 	return ask_for_command(i, c, p.parties.user, ASK_LIST,
-		mk_strz(mk_arena_printf(mk_store_arena(st), "{\"limit\":%lld,\"before\":%lld}",
-			(long long)p.limit, (long long)p.after)));
+		mk_strz(mk_arena_printf(scratch(st), "{\"limit\":%lld,\"before\":%lld}", (long long)p.limit,
+			(long long)p.after)));
 }
 
 static int run_unread(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
@@ -249,7 +255,8 @@ static const struct mk_arg_values values[] = {
 		.size = sizeof(struct mk_command), .name = "chat " #verb, .doc = (text), \
 		.rest = method " /accounts/{user}" path, .args = (arguments), .values = values, \
 		.result = (fields), .run = run_##verb, .place = MK_CMD_HERE, \
-		.who = MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT | MK_CMD_UNLOGGED_FOR_ACCOUNT }
+		.who = MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT | MK_CMD_UNLOGGED_FOR_ACCOUNT | \
+			MK_CMD_INLINE_FOR_ACCOUNT }
 #define IDS "client_id, id"
 
 COMMAND(list, "GET", "/chats", list_args, "[chat, type, unread:int, muted_until, archived:bool, last:object]",

@@ -17,6 +17,11 @@ MK_BEGIN_DECLS
 
 /* For mk_command.who: the log has no line when an account runs the command for itself. */
 #define MK_CMD_UNLOGGED_FOR_ACCOUNT 0x10000u
+/*
+ * Likewise, for a command with the place MK_CMD_HERE: when an account asks by mk_command_ask or its like,
+ * `run` may be called on that worker, which saves a job. st is NULL then, and `run` must not block.
+ */
+#define MK_CMD_INLINE_FOR_ACCOUNT 0x20000u
 
 /* With the code "limit", this error is HTTP's status 429. */
 #define MK_CMD_TOO_MANY_REQUESTS "too many requests for this account; try again later"
