@@ -756,12 +756,19 @@ void mk_journal_commit(void)
 		mk_journal_wake(&j->wants_round);
 }
 
+static mk_usec longest_commit_usec(void)
+{
+	const mk_usec most = 4 * MK_SHORT_ACK_DELAY_USEC;
+
+	return j->ack_delay_usec < most ? j->ack_delay_usec : most;
+}
+
 mk_usec mk_journal_commit_period(void)
 {
 	mk_usec period = MK_SHORT_ACK_DELAY_USEC;
 
 	if (mk_journal_is_open() && mk_journal_takes_whole_delay(mk_self->now))
-		while (period < 4 * MK_SHORT_ACK_DELAY_USEC && 2 * period <= j->ack_delay_usec)
+		while (2 * period <= longest_commit_usec())
 			period *= 2;
 	return period;
 }
@@ -772,16 +779,25 @@ void mk_journal_end_ack_delay(void)
 		mk_journal_wake(&j->wants_round);
 }
 
+/*
+ * A client that asks again within this time is taken to have waited for its acknowledgement. It does not grow
+ * with ack_delay, or ordinary senders would often pass for such clients, and cause a sync for each message.
+ */
+static mk_usec prompt_usec(void)
+{
+	return j->short_delay_usec < MK_SHORT_ACK_DELAY_USEC ? j->short_delay_usec : MK_SHORT_ACK_DELAY_USEC;
+}
+
 /* All workers read *until, so it is not written more often than necessary. */
 static void extend(_Atomic mk_usec *until, mk_usec usec)
 {
-	if (atomic_load_explicit(until, memory_order_relaxed) < mk_self->now + usec - j->short_delay_usec / 2)
+	if (atomic_load_explicit(until, memory_order_relaxed) < mk_self->now + usec - prompt_usec() / 2)
 		atomic_store(until, mk_self->now + usec);
 }
 
 void mk_journal_hurry(void)
 {
-	extend(&j->hurry_until, j->short_delay_usec);
+	extend(&j->hurry_until, prompt_usec());
 	mk_journal_end_ack_delay();
 }
 
@@ -793,12 +809,12 @@ bool mk_journal_acks_may_wait(void)
 
 void mk_journal_ack_wanted(mk_usec previous_ack, uint8_t *in_a_row)
 {
-	if (!mk_journal_is_open() || mk_self->now - previous_ack >= j->short_delay_usec) {
+	if (!mk_journal_is_open() || mk_self->now - previous_ack >= prompt_usec()) {
 		*in_a_row = 0;
 	} else if (*in_a_row == PROMPT_IF_BUSY ||
 	           ++*in_a_row >= (mk_journal_is_busy(mk_self->now) ? PROMPT_IF_BUSY : PROMPT)) {
 		/* Long enough for the client's next message, although another node may delay this one. */
-		extend(&j->prompt_until, j->short_delay_usec + j->ack_delay_usec);
+		extend(&j->prompt_until, prompt_usec() + longest_commit_usec());
 		mk_journal_hurry();
 	}
 }

@@ -1,5 +1,6 @@
 """XEP-0198 4: when the server asks for an acknowledgement, by the kind of stanza and the client's state."""
 
+import random
 import time
 from collections.abc import Callable, Iterator
 from typing import Any
@@ -7,6 +8,7 @@ from typing import Any
 import pytest
 
 from mk import NS, Client, Server, name
+from mk.backends import metric
 from mk.sm import SmClient
 
 Pair = tuple[SmClient, Client]
@@ -114,3 +116,21 @@ def test_only_many_senders_wait_for_the_whole_ack_delay(make_server: Callable[..
     assert seconds_for(clients[4:5]) >= 0.2
     assert seconds_for(clients[5:]) < 0.2
     assert [seconds_for(clients[:4], n) >= 0.2 for n in range(2, 7)] == [False, True, True, True, False]
+
+
+@pytest.mark.simulated(only=True)
+def test_a_longer_ack_delay_saves_syncs(make_server: Callable[..., Server], sm: Any) -> None:
+    """The clients send at random times, whether or not they have their acknowledgements."""
+    def syncs(ack_delay: str) -> float:
+        server = make_server({"storage": {"journal": {"ack_delay": ack_delay}}})
+        clients, chance = [sm(server.account(), server).login() for _ in range(12)], random.Random(1)
+        for client in clients:
+            client.enable()
+        before = metric(server, "journal_syncs_total")
+        for client in chance.choices(clients, k=600):
+            client.message(client.jid, "x")
+            client.request()
+            time.sleep(chance.expovariate(40))
+        return metric(server, "journal_syncs_total") - before
+
+    assert 0 < syncs("1s") < syncs("200ms") / 2
