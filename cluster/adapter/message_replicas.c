@@ -461,6 +461,9 @@ void mk_adapter_message_journaled(struct mk_stanza *s, int64_t position)
 	struct mk_buf own = { 0 }, *b = mk_self != NULL ? &mk_self->scratch : &own;
 	struct message *m;
 
+	/* The node counts as busy, and shares syncs, as if it sent the frames that put and drop a replica. */
+	for (int k = 0; k < 2 && !is_enabled && mk_self != NULL; k++)
+		mk_batching_count_frame();
 	if (!is_enabled && !mk_proof_doubts_host())
 		return;
 	mk_buf_clear(b);

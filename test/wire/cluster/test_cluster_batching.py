@@ -5,7 +5,7 @@ import time
 
 import pytest
 
-from mk import name
+from mk import name, without
 from mk.backends import metric
 from mk.disk import Kind, Recorder
 from mk.nodes import Nodes, until_sees
@@ -64,6 +64,27 @@ def test_the_counts_of_a_rate_limit_cause_no_syncs(sm):
         before = metric(nodes[2], "journal_syncs_total")
         chat_both_ways(TEXTS[45:90])
         assert 0 < metric(nodes[2], "journal_syncs_total") - before < 45 / 3
+
+
+@pytest.mark.simulated(only=True)
+@without("antispam", "events", why="they send frames of their own")
+def test_a_node_without_replicas_batches_at_the_same_load(sm):
+    """Of 100 messages a second, every fourth goes to another node. Those alone make no node busy."""
+    with contextlib.closing(Nodes(3)) as nodes:
+        for s in nodes:
+            s.config["cluster"]["copies"] = False
+        nodes.start().agree()
+        alice, neighbour, bob = (forgetful(sm, nodes[k]) for k in (0, 0, 2))
+
+        def syncs_for(rounds):
+            before = metric(nodes[2], "journal_syncs_total")
+            for to in [neighbour, neighbour, neighbour, bob] * rounds:
+                alice.message(to.bare, "x")
+                time.sleep(0.01)
+            return metric(nodes[2], "journal_syncs_total") - before
+
+        syncs_for(30)
+        assert 0 < syncs_for(60) < 60 * 0.6
 
 
 @pytest.mark.parametrize("lost", [0, 2], ids=["sender's", "recipient's"])
