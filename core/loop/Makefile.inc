@@ -3,7 +3,7 @@ libcore_a_SOURCES += \
 	core/loop/defer.c core/loop/defer.h core/loop/gather.c core/loop/gather.h \
 	core/loop/job.c core/loop/job.h core/loop/job_wait.h core/loop/mailbox.c core/loop/mailbox.h \
 	core/loop/quiesce.c core/loop/quiesce.h core/loop/timer.c core/loop/timer.h \
-	core/loop/watch.c core/loop/watch.h core/loop/watchdog.c \
+	core/loop/watch.c core/loop/watch.h core/loop/watchdog.c core/loop/watchdog.h \
 	core/loop/worker.c core/loop/worker.h
 libcore_a_SOURCES += core/loop/pause.c core/loop/pause.h core/loop/waiting.c core/loop/waiting.h
 pkginclude_HEADERS += core/include/meerkat/lease.h core/include/meerkat/waiting.h

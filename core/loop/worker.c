@@ -18,6 +18,7 @@
 #include "loop/pause.h"
 #include "loop/quiesce.h"
 #include "loop/slices.h"
+#include "loop/watchdog.h"
 #include "loop/worker.h"
 
 #define LAST_ROUNDS 4                  /* while stopping: each may have so many turns */
@@ -217,7 +218,7 @@ static bool turn(struct own *o, bool may_wait)
 		mk_poll_wait(&w->poll, may_wait ? mk_wheel_wait(&w->wheel, w->now) : 0);
 	mk_mailbox_unwatch(&w->mailbox);
 	w->now = mk_now_usec();
-	atomic_store_explicit(&w->busy_since, w->now, memory_order_relaxed);
+	mk_watchdog_busy_since(w, w->now);
 	if (MK_UNLIKELY(hears == ALL && mk_is_paused_at(w->now))) {
 		mk_poll_pause(&w->poll);
 		mk_poll_run(&w->poll);
@@ -539,7 +540,7 @@ void mk_worker_note_progress(void)
 	static _Thread_local unsigned items;
 
 	if (++items % MK_SLICE_ITEMS == 0)
-		atomic_store_explicit(&mk_self->busy_since, mk_now_usec(), memory_order_relaxed);
+		mk_watchdog_busy_since(mk_self, mk_now_usec());
 }
 
 static void call_again(struct mk_task *t)

@@ -14,6 +14,7 @@
 #include "base/assert.h"
 #include "base/log.h"
 #include "base/memory.h"
+#include "loop/watchdog.h"
 #include "loop/worker.h"
 
 /* Waits for a condition that another thread makes true. */
@@ -592,6 +593,30 @@ static void test_the_watchdog_names_who_is_stuck_once(void **state)
 	assert_non_null(strstr(said, "doing=slowpoke"));
 }
 
+/* The hang begins after the watchdog has gone to sleep, and with each of two starts. */
+static void test_a_sleeping_watchdog_notices_a_hang(void **state)
+{
+	struct mk_msg m = { .fn = get_stuck };
+
+	(void)state;
+	mk_log_capture(keep_line);
+	assert_int_equal(mk_workers_start(1, NULL, NULL), 0);
+	for (int k = 0; k < 2; k++) {
+		may_go_on = false;
+		mk_watchdog_start(50);
+		usleep(120000);
+		WAIT_FOR(atomic_load(&mk_watchdog_sleeps));
+		said_n = 0;
+		mk_worker_post(mk_worker(0), &m);
+		WAIT_FOR(said_n > 0 && atomic_load(&mk_worker(0)->doing) != NULL);
+		may_go_on = true;
+		WAIT_FOR(atomic_load(&mk_worker(0)->busy_since) == 0);
+		mk_watchdog_stop();
+	}
+	mk_workers_stop();
+	mk_log_capture(NULL);
+}
+
 /* A ball that goes to and fro between two workers. */
 struct ball { struct mk_msg m; int left; };
 
@@ -945,6 +970,7 @@ int main(void)
 		cmocka_unit_test(test_now_is_fresh_in_an_event),
 		cmocka_unit_test(test_a_timer_may_stop_what_is_about_to_be_called),
 		cmocka_unit_test(test_the_watchdog_names_who_is_stuck_once),
+		cmocka_unit_test(test_a_sleeping_watchdog_notices_a_hang),
 		cmocka_unit_test(test_hushed_workers_only_end_what_they_do),
 		cmocka_unit_test(test_the_last_workers_hear_only_what_is_being_closed),
 		cmocka_unit_test(test_workers_can_be_called_together),
