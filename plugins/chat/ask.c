@@ -143,14 +143,20 @@ static void on_reply(struct mk_inst *i, const struct mk_cluster_reply *replies, 
 	mk_free(a);
 }
 
-void ask(struct mk_inst *i, const struct mk_jid *about, const char *name, struct mk_str bytes,
-	answer_fn *done, void *data)
+void ask_within(struct mk_inst *i, const struct mk_jid *about, const char *name, struct mk_str bytes,
+	int64_t limit_ms, answer_fn *done, void *data)
 {
 	const struct mk_cluster_msg m = { sizeof m, 1, name, MK_CLUSTER_HOME, about, bytes };
 	struct asking *a = mk_alloc(sizeof *a);
 
 	*a = (struct asking){ done, data };
-	mk_region_ask(i, &m, HOME_MS, on_reply, a);
+	mk_region_ask(i, &m, limit_ms, on_reply, a);
+}
+
+void ask(struct mk_inst *i, const struct mk_jid *about, const char *name, struct mk_str bytes,
+	answer_fn *done, void *data)
+{
+	ask_within(i, about, name, bytes, HOME_MS, done, data);
 }
 
 /* On its way from the command to the worker of the address. */

@@ -7,6 +7,7 @@
 #include "chat.h"
 
 #include <meerkat/rate.h>
+#include <meerkat/removal.h>
 #include <meerkat/svc/rooms.h>
 
 #define MINUTE_MS 60000
@@ -104,10 +105,13 @@ static int start(struct mk_inst *i)
 		{ ASK_SEND, on_send },
 		{ ASK_SEND_ONCE, on_send },
 		{ ASK_BARRIER, on_barrier },
+		{ ASK_PASSED, on_passed },
 		{ ASK_REQUEST, on_request },
 		{ ASK_HISTORY, on_reading },
 		{ ASK_LIST, on_reading },
 	};
+	static const struct mk_removal_handler removal = { .size = sizeof removal,
+		.forget = recipients_forget };
 	struct state *state = mk_alloc(sizeof *state);
 	int r = 0;
 
@@ -117,6 +121,8 @@ static int start(struct mk_inst *i)
 		r = mk_cluster_handle_read_only(i, handlers[k].name, 1, handlers[k].fn);
 	if (r == 0)
 		r = mk_on_stanza_deliver(i, PRIO_BEFORE_GUARDS, MK_M_MESSAGE | MK_M_ERROR, on_deliver);
+	if (r == 0)
+		r = mk_removal_handle(i, &removal);
 	if (r < 0)
 		stop(i);
 	return r;

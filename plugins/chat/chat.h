@@ -22,6 +22,7 @@
 #define ASK_SEND "send"           /* a <message/> with a new id */
 #define ASK_SEND_ONCE "send-once" /* one with the caller's id, which may be a repeat */
 #define ASK_BARRIER "barrier"     /* empty; answered when the room has journaled what came before */
+#define ASK_PASSED "passed"       /* empty; answered when the recipient's side has handled what came before */
 #define ASK_REQUEST "request"     /* an <iq/> to the account itself */
 #define ASK_HISTORY "history"     /* JSON: see history_question */
 #define ASK_LIST "list"           /* JSON: "limit" and "before"; without a limit, the unread counts */
@@ -73,6 +74,8 @@ const struct mk_json *first_row(const struct mk_json *answer);
 typedef void answer_fn(struct mk_inst *i, struct mk_json *answer, void *data);
 void ask(struct mk_inst *i, const struct mk_jid *about, const char *name, struct mk_str bytes,
 	answer_fn *done, void *data);
+void ask_within(struct mk_inst *i, const struct mk_jid *about, const char *name, struct mk_str bytes,
+	int64_t limit_ms, answer_fn *done, void *data);
 /* In a command: the same, and the answer becomes the command's. Returns 0. */
 int ask_for_command(struct mk_inst *i, struct mk_cmd *c, const struct mk_jid *about, const char *name,
 	struct mk_str bytes);
@@ -135,6 +138,18 @@ void *repeats_find(struct repeats *r, const char *key);
 /* The answer is copied. A send that has failed is forgotten. */
 void repeats_end(struct repeats *r, const char *key, struct mk_str answer, bool is_sent);
 
+/* ---- recipients.c: whose messages to whom have lately passed; any thread --------------------- */
+
+/* Take it before the message is sent, so that a removal in the meantime makes it outdated. */
+struct pair {
+	uint64_t place, tag;
+};
+struct pair recipients_pair(const struct mk_jid *user, const struct mk_jid *with);
+bool recipients_has_passed(struct pair p);
+void recipients_note(struct pair p, bool has_passed);
+/* An account was removed. This forgets all pairs. */
+void recipients_forget(struct mk_inst *i, const struct mk_jid *account);
+
 /* ---- refusals.c: refused messages, until the archive shows them ------------------------------ */
 
 struct refusals *refusals_new(void);
@@ -148,7 +163,7 @@ void after_refusals(struct mk_inst *i, const struct mk_jid *user, void (*then)(s
 /* ---- the others ------------------------------------------------------------------------------ */
 
 reader_fn list_read;
-mk_cluster_fn on_send, on_barrier, on_request;
+mk_cluster_fn on_send, on_barrier, on_passed, on_request;
 enum mk_verdict on_deliver(struct mk_inst *i, struct mk_ev_stanza *ev);
 extern const struct mk_command *const chat_commands[];
 

@@ -68,7 +68,7 @@ static int pass_stanza(struct mk_inst *i, struct mk_cmd *c, const char *name, st
 	return err;
 }
 
-/* Only administrators learn that a recipient does not exist, so that users can't search for names. */
+/* Administrators always learn that a recipient does not exist. Users do if XMPP tells them (send.c). */
 static bool lacks_recipient(struct mk_cmd *c, struct mk_store *st, const struct mk_jid *with)
 {
 	return mk_cmd_asked_by(c)->account == NULL && mk_domain_type(with) != NULL &&

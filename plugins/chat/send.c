@@ -2,15 +2,20 @@
  * chat/send.c - sends a message in an account's name
  *
  * On the account's home worker. The steps are: is it a repeat; is the message that it changes the user's
- * own; the handlers of a client's message; and for a group, what the room has made of it. A person can
- * refuse it only after the answer.
+ * own; the handlers of a client's message; and for a group, what the room has made of it. For a person of
+ * this server, the last step is whether an error says that there is no such account. So the sender learns
+ * just what her client would. Other refusals by a person do not change the answer.
  */
 #include "chat.h"
 
 #include <meerkat/send.h>
+#include <meerkat/svc/offline.h>
 #include <meerkat/tombstone.h>
 
 #include "../lib/json-members/json_members.h"
+
+/* The message is safe by then, so a recipient's side that is slow or away must not hold up the answer. */
+#define RECIPIENT_MS 1000
 
 struct sending {
 	struct mk_inst *inst;
@@ -18,6 +23,10 @@ struct sending {
 	struct mk_stanza *stanza; /* open; NULL once it is sent */
 	struct mk_jid *user, *with;
 	bool is_group;
+	bool has_own_id;       /* the caller's, so it may be repeated */
+	bool awaits_recipient; /* a person who may not exist */
+	bool has_error;
+	struct pair pair;
 	struct mk_json *ids;    /* the fields of the answer */
 	struct mk_json *failed; /* the answer in place of those, or NULL */
 	char *key;              /* in repeats.c, or NULL */
@@ -29,7 +38,8 @@ static void finish(struct sending *x)
 	const struct mk_str text = mk_json_write(mk_turn_arena(), answer);
 
 	if (x->key != NULL)
-		repeats_end(repeats_of(x->inst), x->key, text, x->failed == NULL);
+		repeats_end(repeats_of(x->inst), x->key, text,
+			x->failed == NULL && (x->has_own_id || x->is_group));
 	if (x->question != NULL)
 		mk_cluster_answer(&x->question, 0, text);
 	mk_stanza_unref(&x->stanza);
@@ -50,6 +60,23 @@ static void fail(struct sending *x, struct mk_json *answer)
 
 /* ---- sending, and the room's verdict --------------------------------------------------------- */
 
+/* x is NULL unless its answer is still due. A recipient's app would write from a full address. */
+static void on_error(const struct mk_ev_stanza *ev, struct sending *x)
+{
+	const struct mk_elem *error = mk_elem_child(mk_stanza_elem(ev->stanza), "error", NULL);
+
+	if (error == NULL || !mk_jid_is_bare(ev->from) || mk_domain_type(ev->from) == NULL)
+		return;
+	if (x != NULL)
+		x->has_error = true;
+	if (condition_of(error) != MK_ERR_SERVICE_UNAVAILABLE ||
+		!mk_str_eqz(mk_elem_child_text(error, "text", NULL), MK_OFFLINE_NO_ACCOUNT))
+		return;
+	recipients_note(recipients_pair(ev->to, ev->from), false);
+	if (x != NULL && x->stanza == NULL && x->failed == NULL)
+		x->failed = failure("not-found", "%s: no such account", mk_jid_full(x->with));
+}
+
 /* A room sends the author her own copy, which has its id there, or an error. */
 enum mk_verdict on_deliver(struct mk_inst *i, struct mk_ev_stanza *ev)
 {
@@ -63,8 +90,10 @@ enum mk_verdict on_deliver(struct mk_inst *i, struct mk_ev_stanza *ev)
 		return MK_NEXT;
 	x = repeats_find(repeats_of(i), repeats_key(ev->to, ev->from, mk_stanza_id(ev->stanza)));
 	if (x == NULL || !x->is_group) {
-		if (type == MK_TYPE_ERROR)
+		if (type == MK_TYPE_ERROR) {
+			on_error(ev, x);
 			note_refusal(i, ev);
+		}
 		return MK_NEXT;
 	}
 	if (x->stanza != NULL || x->failed != NULL)
@@ -97,6 +126,14 @@ void on_barrier(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_ent
 		mk_kept_then(i, m->about, on_room_kept, q);
 }
 
+/* At the recipient's home, behind the message. */
+void on_passed(struct mk_inst *, const struct mk_cluster_msg *, struct mk_entity *,
+	struct mk_cluster_question *q)
+{
+	if (q != NULL)
+		reply(&q, success());
+}
+
 static void finish_anyway(void *sending)
 {
 	finish(sending);
@@ -104,7 +141,11 @@ static void finish_anyway(void *sending)
 
 static void on_verdict_seen(struct mk_inst *, struct mk_entity *, const struct mk_jid *, void *sending)
 {
-	finish(sending);
+	struct sending *x = sending;
+
+	if (x->awaits_recipient && !x->has_error)
+		recipients_note(x->pair, true);
+	finish(x);
 }
 
 static void on_room_passed(struct mk_inst *i, struct mk_json *answer, void *sending)
@@ -121,6 +162,15 @@ static void on_room_passed(struct mk_inst *i, struct mk_json *answer, void *send
 	mk_entity_post(i, x->user, on_verdict_seen, x, finish_anyway);
 }
 
+static void on_recipient_passed(struct mk_inst *i, struct mk_json *answer, void *sending)
+{
+	struct sending *x = sending;
+
+	x->has_error |= json_optional_at(answer, "code") != NULL;
+	mk_json_free(&answer);
+	mk_entity_post(i, x->user, on_verdict_seen, x, finish_anyway);
+}
+
 static void on_sent(struct mk_inst *i, uint16_t error, const char *text, void *sending)
 {
 	struct sending *x = sending;
@@ -129,6 +179,8 @@ static void on_sent(struct mk_inst *i, uint16_t error, const char *text, void *s
 		fail(x, refusal(error, text));
 	else if (x->is_group)
 		ask(i, x->with, ASK_BARRIER, MK_STR_NONE, on_room_passed, x);
+	else if (x->awaits_recipient && x->failed == NULL)
+		ask_within(i, x->with, ASK_PASSED, MK_STR_NONE, RECIPIENT_MS, on_recipient_passed, x);
 	else
 		finish(x);
 }
@@ -221,7 +273,7 @@ static void on_earlier(struct mk_inst *i, struct mk_json *answer, void *sending)
 	mk_json_free(&answer);
 }
 
-static void send_once(struct sending *x, bool may_be_repeat)
+static void send_once(struct sending *x)
 {
 	const int64_t window = ((const struct chat_conf *)mk_inst_conf(x->inst))->repeat_window;
 	const char *id = mk_stanza_id(x->stanza), *key = repeats_key(x->user, x->with, id);
@@ -234,7 +286,7 @@ static void send_once(struct sending *x, bool may_be_repeat)
 		return;
 	}
 	x->key = mk_strdup(key);
-	if (novelty == MAY_BE_ARCHIVED && may_be_repeat)
+	if (novelty == MAY_BE_ARCHIVED && x->has_own_id)
 		search(x, (struct history_query){ .after = since, .depth = REPEAT_DEPTH, .own = id },
 			on_earlier);
 	else
@@ -244,7 +296,6 @@ static void send_once(struct sending *x, bool may_be_repeat)
 void on_send(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *,
 	struct mk_cluster_question *q)
 {
-	const bool may_be_repeat = mk_streq(m->name, ASK_SEND_ONCE);
 	struct mk_stanza *s = stanza_of_question(i, m, &q);
 
 	if (s == NULL)
@@ -258,13 +309,17 @@ void on_send(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity
 		.user = mk_jid_ref(mk_stanza_from(s)),
 		.with = mk_jid_ref(mk_stanza_to(s)),
 		.is_group = mk_stanza_type(s) == MK_TYPE_GROUPCHAT,
+		.has_own_id = mk_streq(m->name, ASK_SEND_ONCE),
+		.pair = recipients_pair(mk_stanza_from(s), mk_stanza_to(s)),
 		.ids = mk_json_object(),
 	};
+	x->awaits_recipient = !x->is_group && !recipients_has_passed(x->pair) &&
+		mk_domain_type(x->with) != NULL;
 	put_text(x->ids, "client_id", mk_stanza_id(s));
 	put_text(x->ids, "id", x->is_group ? NULL : mk_stanza_id(s));
-	/* A room's verdict finds its send among those that are under way. */
-	if ((may_be_repeat || x->is_group) && mk_stanza_id(s) != NULL)
-		send_once(x, may_be_repeat);
+	/* A verdict finds its send among those that are under way. */
+	if ((x->has_own_id || x->is_group || x->awaits_recipient) && mk_stanza_id(s) != NULL)
+		send_once(x);
 	else
 		check_and_send(x);
 }

@@ -228,8 +228,6 @@ static enum answer away(struct question *q, enum mk_store_status status)
 	return AWAY;
 }
 
-#define NO_USER_TEXT "There is no such account."
-
 /* Whether the sender learns that a name has no account: 1, 0 or an error. Silence looks like a stored message
  * (S-16, RFC 6121 8.5.1). */
 static int reports_no_user(struct mk_inst *i, struct mk_store *st, const struct mk_jid *from,
@@ -263,7 +261,7 @@ int keep_no_account(struct mk_inst *i, struct mk_store *st, const struct mk_jid 
 	const int reports = reports_no_user(i, st, sender, name);
 
 	if (reports > 0)
-		undelivered_return(sender, name, mk_elem_attr(message, "id"), NO_USER_TEXT);
+		undelivered_return(sender, name, mk_elem_attr(message, "id"), MK_OFFLINE_NO_ACCOUNT);
 	mk_jid_unref(&sender);
 	return reports < 0 ? -MK_EAGAIN : 0;
 }
@@ -366,7 +364,7 @@ static bool unchecked_work(struct mk_inst *i, struct mk_store *st, void *data)
 	    mk_delete(st, &offline_message, key) > MK_STORE_NOTFOUND)
 		return false;
 	if (reports > 0)
-		undelivered_return(u->sender, u->user, u->id, NO_USER_TEXT);
+		undelivered_return(u->sender, u->user, u->id, MK_OFFLINE_NO_ACCOUNT);
 	return true;
 }
 
@@ -426,7 +424,7 @@ static enum mk_verdict looked(struct mk_inst *i, struct mk_ev_stanza *ev, void *
 	case NO_USER:
 		mk_metric_add(i, NOBODY, 1);
 		if (q.answer == REPORT_NO_USER && mk_stanza_type(ev->stanza) != MK_TYPE_GROUPCHAT)
-			return mk_ev_refuse(ev, MK_ERR_SERVICE_UNAVAILABLE, NO_USER_TEXT);
+			return mk_ev_refuse(ev, MK_ERR_SERVICE_UNAVAILABLE, MK_OFFLINE_NO_ACCOUNT);
 		return MK_DROP;
 	case AWAY:
 		if (q.is_behind)

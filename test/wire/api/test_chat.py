@@ -176,7 +176,7 @@ def test_the_list_counts_what_is_unread(talk):
 
 
 def test_the_list_has_pages(s):
-    alice, others = App(s), ["p%d@%s" % (k, s.domain) for k in range(53)]
+    alice, others = App(s), [s.account("p%d" % k).jid for k in range(53)]
     for jid in others:
         alice.ok("POST", "/chats/%s/messages" % jid, {"text": "hello"})
     assert list(alice.chats()) == others[::-1]
@@ -384,8 +384,8 @@ def test_rights(s, two):
     assert len(commands) == 14 and all(c["name"].startswith("chat ") for c in commands)
 
 
-def test_only_administrators_learn_who_exists(s):
-    alice, path = App(s), "/chats/nobody@%s/messages" % s.domain
+def test_only_administrators_learn_who_exists_in_another_domain(s):
+    alice, path = App(s), "/chats/nobody@%s/messages" % s.other
     assert alice("POST", path, {"text": "a"})[0] == 200
     assert App(s, alice.account, basic(*ROOT))("POST", path, {"text": "a"})[0] == 404
     assert s.request("chat list", user="nobody@" + s.domain)["code"] == "not-found"

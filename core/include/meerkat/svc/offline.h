@@ -12,6 +12,9 @@
 
 MK_BEGIN_DECLS
 
+/* The text of the error service-unavailable, for a sender who may learn that the recipient does not exist. */
+#define MK_OFFLINE_NO_ACCOUNT "There is no such account."
+
 struct mk_offline_item { struct mk_stanza *stanza; const struct mk_jid *to; };
 
 struct mk_offline_svc {
