@@ -1,7 +1,8 @@
 """Counts what logins and messages cost on nodes with PostgreSQL, without what the nodes cost when idle.
 
 Each node has 40 people, who send the same number of messages at each size. In a cluster, nearly all chat
-messages are between people on different nodes. One more circle logs in, one person at a time.
+messages are between people on different nodes. One more circle logs in, one person at a time. At last the
+first people may resume their sessions through other nodes, and send their messages again.
 """
 
 import time
@@ -42,6 +43,21 @@ def warm_up_phases(nodes: int, kinds: Sequence[str]) -> list[load.Json]:
             load.phase("few_messages", {"skip": most, "users": few, "steps": steps}, settle="3s")]
 
 
+def message_phase(name: str, kind: str, nodes: int) -> load.Json:
+    step, rate = MESSAGES[kind]
+    return load.phase(name, {"users": nodes * load.CIRCLE, "rate": rate * nodes, "duration": SECONDS,
+                             "steps": [step]}, settle="2s")
+
+
+def resume_phase(nodes: int) -> load.Json:
+    """Connections go to the nodes in turn. If the last circle's logins have filled whole turns, one of its
+    people resumes first, so that nobody else comes back to her node."""
+    one_more = [{"skip": nodes * load.CIRCLE, "users": 1, "steps": ["resume"]}] * (load.CIRCLE % nodes == 0)
+    return load.phase("resume", *one_more,
+                      {"users": nodes * load.CIRCLE, "start": "1s", "concurrency": 1, "steps": ["resume"]},
+                      settle="3s")
+
+
 def counted(servers: Sequence[Meerkat], database: Database, work: Callable[[], object]) -> Costs:
     """The metric is read outside of what callgrind counts."""
     def syncs() -> float:
@@ -66,17 +82,20 @@ def configure(server: Meerkat, workers: int) -> None:
 
 
 def measure(build: str, database: Database, nodes: int, kinds: Sequence[str],
-            workers: int = 1) -> dict[str, Costs]:
-    """The costs of each of these kinds of message, and of a "login"."""
+            workers: int = 1, resumes: bool = False) -> dict[str, Costs]:
+    """The costs of each of these kinds of message, and of a "login". With resumes, also those of a "resume",
+    and of each kind afterwards, as "resumed_chat"."""
     phases, times = warm_up_phases(nodes, kinds), {}
     for kind in kinds:
-        step, rate = MESSAGES[kind]
-        times[kind] = rate * nodes * SECONDS
-        phases.append(load.phase(kind, {"users": nodes * load.CIRCLE, "rate": rate * nodes,
-                                        "duration": SECONDS, "steps": [step]}, settle="2s"))
+        times[kind] = MESSAGES[kind][1] * nodes * SECONDS
+        phases.append(message_phase(kind, kind, nodes))
     times["login"] = load.CIRCLE
     phases.append(load.phase("login", {"skip": nodes * load.CIRCLE, "concurrency": 1, "steps": ["login"]},
                              settle="3s"))
+    if resumes:
+        times["resume"] = nodes * load.CIRCLE + (load.CIRCLE % nodes == 0)
+        times.update({"resumed_" + kind: times[kind] for kind in kinds})
+        phases += [resume_phase(nodes), *(message_phase("resumed_" + kind, kind, nodes) for kind in kinds)]
     with phone_cluster.running(build, database, nodes, lambda s: configure(s, workers)) as servers, \
             phone_cluster.phones(servers, people_of(nodes), *phases) as phones:
         phones.run_phase()
