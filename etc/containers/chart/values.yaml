@@ -53,6 +53,9 @@ storage:                        # each pod's volume. Kubernetes refuses later ch
 service:
   type: LoadBalancer
   annotations: {}
+  # ClientIP sends a phone back to its node, which saves work (docs/cluster/load-balancers.md). AWS may
+  # refuse to make such a balancer, and all clients behind one address share a node.
+  sessionAffinity: None
 
 ipv6: false                     # true if the first address of a pod is one of IPv6
 nodeSelector: {}

@@ -36,7 +36,7 @@ def configuration(nodes, ports):
     cfg = re.sub(r"(?m)^\t(user|group|log /dev/log) .*\n", "", cfg)
     # On a loaded machine, a health check may take long.
     cfg = re.sub(r"(timeout (check|connect)) 3s", r"\1 60s", cfg)
-    more = "\tmaxconn 100\n\tstats socket %s\n" % nodes[0].path("haproxy.sock")
+    more = "\tmaxconn 300\n\tstats socket %s\n" % nodes[0].path("haproxy.sock")
     return cfg.replace("\nglobal\n", "\nglobal\n" + more)
 
 
@@ -96,14 +96,15 @@ def front():
 
 @pytest.fixture(autouse=True)
 def visitor(monkeypatch):
-    """Clients come from another address than the proxy."""
-    connect = socket.socket.connect
+    """Clients come from another address than the proxy. A test can change `address`."""
+    connect, visitor = socket.socket.connect, types.SimpleNamespace(address=VISITOR)
 
     def from_visitor(s, address):
         if s.family == socket.AF_INET and s.getsockname()[1] == 0:
-            s.bind((VISITOR, 0))
+            s.bind((visitor.address, 0))
         connect(s, address)
     monkeypatch.setattr(socket.socket, "connect", from_visitor)
+    return visitor
 
 
 class SecureWs(WsClient):
@@ -134,23 +135,60 @@ def test_another_server_reaches_a_node(front):
         assert child(c.features, "starttls", mk.NS.TLS) is not None
 
 
-def test_clients_are_spread_and_avoid_a_node_that_drains(front, connect):
-    def connections():
-        rows = statistics(front)
-        return [int(rows["clients-starttls", node]["stot"]) for node in ("one", "two", "three")]
+def connections(front, column="stot"):
+    """Of each node: all so far, or with "scur" the open ones."""
+    rows = statistics(front)
+    return [int(rows["clients-starttls", node][column]) for node in ("one", "two", "three")]
 
-    account = front.cluster[0].account()
-    for _ in range(9):
+
+def node_of(front, step):
+    """The index of the node that gets the step's connection, and the step's result."""
+    before, result = connections(front), step()
+    return [a - b for a, b in zip(connections(front), before)].index(1), result
+
+
+def test_clients_behind_one_address_are_spread(front, connect):
+    for _ in range(30):
         connect(server=front).connect().open()
-    assert all(connections())
+    now = connections(front, "scur")
+    assert min(now) > 0 and max(now) < sum(now) / 2
+
+
+def test_phones_resume_at_their_nodes(front, connect, sm, visitor):
+    """Their old connections are still open, as after a loss of the signal."""
+    for k in range(1, 151):
+        visitor.address = "127.0.8.%d" % k
+        connect(server=front).connect().open()
+    used = set()
+    for k in range(1, 13):
+        visitor.address, account = "127.0.9.%d" % k, front.cluster[0].account()
+        home, old = node_of(front, sm(account, front).login)
+        old.enable()
+        entry, new = node_of(front, sm(account, front).authenticate)
+        assert mk.name(new.resume_of(old)) == "resumed"
+        assert entry == home
+        used.add(home)
+    assert len(used) == 3
+
+
+def test_clients_are_spread_and_avoid_a_node_that_drains(front, connect, sm, visitor):
+    account, phones = front.cluster[0].account(), {}
+    for k in range(1, 13):
+        visitor.address = "127.0.9.%d" % k
+        node, phone = node_of(front, sm(front.cluster[0].account(), front).login)
+        phone.enable()
+        phones.setdefault(node, (visitor.address, phone))
+    assert len(phones) == 3
+    visitor.address, phone = phones[2]
     front.cluster[2].ctl("cluster", "drain")
     # HAProxy may not have noticed yet. Then it tries another node.
     for _ in range(3):
         connect(account, server=front)
     until_status(front, three="DOWN")
-    before = connections()
+    before = connections(front)
     for _ in range(3):
         connect(account, server=front)
-    assert connections()[2] == before[2]
+    assert mk.name(sm(phone.account, front).authenticate().resume_of(phone)) == "resumed"
+    assert connections(front)[2] == before[2]
     front.cluster[2].restart()
     until_status(front, three="UP")

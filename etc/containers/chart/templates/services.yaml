@@ -28,6 +28,11 @@ spec:
   {{- if ne .Values.service.type "ClusterIP" }}
   externalTrafficPolicy: Local          # limits and bans need the clients' own addresses
   {{- end }}
+  {{- if eq (toString .Values.service.sessionAffinity) "ClientIP" }}
+  sessionAffinity: ClientIP
+  sessionAffinityConfig:
+    clientIP: { timeoutSeconds: 86400 } # the longest; a phone may go for hours without a new connection
+  {{- end }}
   selector:
     {{- include "meerkat.selector" . | nindent 4 }}
   ports:
