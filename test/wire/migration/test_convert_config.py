@@ -1113,3 +1113,26 @@ def test_prosodys_rooms_stay_temporary_and_strangers_create_them_only_if_it_says
     made = config("prosody.cfg.lua", 'VirtualHost "a.test"\nComponent "conference.a.test" "muc"\n' + line)
     made.has("is_persistent: false")
     made.has("create: " + creators) if creators else made.lacks("create:")
+
+
+# ---- modules that Meerkat does not know --------------------------------------------------------------
+
+def test_an_unknown_module_that_may_restrict_closes_the_ports_of_clients(config, ejabberd, prosody):
+    listen = """[[listen.c2s]]\nport = 5222\n[[listen.http]]\nport = 5280
+                [[listen.http.handlers.mod_websockets]]\nhost = "_"\npath = "/ws"\n"""
+    rules = '[[modules.mod_filter.rules]]\nsender.user_regexp = "^pupil"\naction = "deny"\n'
+    config("mongooseim.toml", HOSTS + listen + rules).lacks("5222", "5280").reports(
+        CLOSED, "port 5222 (c2s)", "port 5280 (http)", "mod_filter")
+    for module in "mod_antispam", "mod_my_acl", "mod_block_nonroster":
+        ejabberd(modules=module + ": {}").lacks("5222").has("5269").reports(CLOSED, module)
+    prosody("block_outgoing").lacks("5222").reports(CLOSED, "block_outgoing")
+
+
+def test_other_modules_close_nothing(config, ejabberd, prosody):
+    config("mongooseim.toml", HOSTS + "[[listen.c2s]]\nport = 5222\n[modules]\nmod_blocklist = {}\n"
+           "mod_auth_token = {}\nmod_blocking = {}\nmod_oracle = {}\nmod_authors = {}").has("5222")
+    ejabberd(modules="mod_blocking: {}, mod_mqtt: {}",
+             more="host_config: { a.test: { modules: { mod_last: {} } } }").has("5222")
+    prosody("saslauth blocklist limit_auth log_auth spam_reporting watch_spam_reports http_oauth2 "
+            "filter_chatstates s2s_auth_certs block_outgoing", 'modules_disabled = { "block_outgoing" }'
+            ).has("5222")

@@ -324,10 +324,49 @@ static void finish_tls(void)
 		note(SUPPLY, "a domain with its certificate, in `domains`");
 }
 
+static bool may_restrict(const char *module)
+{
+	static const char *const signs[] = { "filter", "block", "spam", "_acl", "auth_", "firewall" };
+	const char *name = format("_%s_", module);
+
+	/* These keep no user from anything. */
+	if (is_among(module, "limit_auth log_auth spam_reporting watch_spam_reports filter_chatstates") ||
+	    strstr(name, "_s2s_auth_") != NULL)
+		return false;
+	for (size_t k = 0; k < COUNT(signs); k++)
+		if (strstr(name, signs[k]) != NULL)
+			return true;
+	return false;
+}
+
+static bool serves_clients(const struct node *l)
+{
+	const struct node *routes = peek(l, "routes");
+
+	return has(l, "kind", "c2s") || contains(routes, "bosh") || contains(routes, "websocket") ||
+		contains(routes, "client-api");
+}
+
+static void close_for_unknown_modules(void)
+{
+	struct node *names = add(NULL, NULL, LIST);
+	const char *all = NULL;
+
+	for (const struct node *m = result.modules->first; m != NULL; m = m->next)
+		if (m->key != NULL && !m->origin->is_taken && !m->origin->is_opened && may_restrict(m->key))
+			include(names, m->key);
+	for (const struct node *n = names->first; n != NULL; n = n->next)
+		all = all != NULL ? format("%s, %s", all, n->text) : n->text;
+	EACH_OPEN(l)
+		if (all != NULL && serves_clients(l))
+			shut(l, "%s may have restricted users, and is not converted; see the plugin firewall", all);
+}
+
 void listeners_finish(void)
 {
 	bool is_plain = false, has_any = false;
 
+	close_for_unknown_modules();
 	for (struct node *l = result.listeners->first; l != NULL; l = l->next)
 		if (has(l, "kind", "http") && is_empty(peek(l, "routes"))) {
 			note(LEFT, "%s: Meerkat serves nothing of what was there", listener_name(l));

@@ -126,8 +126,10 @@ void take_modules(struct host *h, const struct module *table, struct node *modul
 
 		while (m->theirs != NULL && !is_among(n->key, m->theirs))
 			m++;
-		if (m->theirs == NULL)
+		if (m->theirs == NULL) {
+			add_view(result.modules, n->key, n);
 			continue;
+		}
 		if (n->kind == TEXT)
 			take(n);
 		children(n);

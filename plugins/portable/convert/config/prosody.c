@@ -54,6 +54,8 @@ static void name_modules(struct node *section)
 		n->key = n->key != NULL ? n->key : peek_text(n);
 		if (n->key == NULL || contains(disabled, n->key))
 			text(n);
+		else if (is_enabled(section))
+			add_view(result.modules, n->key, n);
 	}
 }
 

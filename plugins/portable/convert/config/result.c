@@ -17,7 +17,7 @@ void result_begin(const char *folder)
 		.tls = add(NULL, NULL, MAP), .limits = add(NULL, NULL, MAP), .storage = add(NULL, NULL, MAP),
 		.shapers = add(NULL, NULL, MAP), .listeners = add(NULL, NULL, LIST),
 		.plugins = add(NULL, NULL, MAP), .files = add(NULL, NULL, MAP),
-		.demanding = add(NULL, NULL, LIST) };
+		.demanding = add(NULL, NULL, LIST), .modules = add(NULL, NULL, MAP) };
 }
 
 static const char *prepared(const char *address)

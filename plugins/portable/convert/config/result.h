@@ -32,6 +32,7 @@ struct result {
 	struct node *log, *tls, *limits, *storage, *shapers, *listeners;
 	struct node *plugins;          /* those that serve all host types       */
 	struct node *demanding;        /* the ports whose clients must show a certificate */
+	struct node *modules;          /* views of those that may be unknown    */
 	struct node *files;            /* the texts of those that were read     */
 };
 extern struct result result;
