@@ -261,7 +261,7 @@ def test_check_verifies_the_settings_of_the_database(db, make_server):
         settings = db.settings_for("checked")
         s = make_server(storage(pgsql={**settings, "host": "%(host)s,%(host)s" % settings}))
         assert "warning: has fsync off" in findings(s, KIND) and "no standby" in findings(s, KIND)
-        s = make_server(storage(pgsql=db.settings_for("hasty", synchronous_commit="off")))
+        s = make_server(storage(pgsql=db.settings_for("hasty", synchronous_commit=False)))
         assert "synchronous_commit off" in findings(s, KIND) and "standby" not in findings(s, KIND)
         return
     s = make_server(storage(mysql=db.settings_for("checked")))
