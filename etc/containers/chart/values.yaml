@@ -43,7 +43,9 @@ s3:                             # for uploads. Without it, each file is only on 
 # forgets one after four minutes. 0 sends none, which saves the batteries of phones.
 keepalive: 3m
 
-settings: {}                    # any of docs/reference/settings.md; they override all others
+# Any of docs/reference/settings.md; they override all others. Write them as text, below `settings: |`. A map works
+# too, but Helm sorts its keys, so it is refused if it has rules whose order matters.
+settings:
 extraSecrets: []                # names of Secrets for those settings, mounted at /etc/meerkat/extra/NAME
 
 storage:                        # each pod's volume. Kubernetes refuses later changes of these two values.

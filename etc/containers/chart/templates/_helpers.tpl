@@ -39,3 +39,24 @@ host_types:
         secret: { file: /etc/meerkat/secrets/s3-secret }
 {{- end }}
 {{- end }}
+
+{{/* The first rule that matches decides. Sorting does no harm if all do the same, or if their names are numbered. */}}
+{{- define "meerkat.checkOrder" -}}
+{{- range $key, $value := . }}
+{{- if kindIs "map" $value }}
+{{- if and (has $key (list "firewall" "push")) (kindIs "map" $value.rules) }}
+{{- $actions := list }}
+{{- $isNumbered := true }}
+{{- range $name, $rule := $value.rules }}
+{{- $action := $rule | default dict | dig "action" "" }}
+{{- $actions = append $actions (eq $action "limit" | ternary $name $action) }}
+{{- $isNumbered = and $isNumbered (regexMatch "^[0-9]" $name) }}
+{{- end }}
+{{- if and (gt (len (uniq $actions)) 1) (not $isNumbered) }}
+{{- fail (printf "Helm would sort the rules of %s by name. Write `settings: |`, so that they keep their order" $key) }}
+{{- end }}
+{{- end }}
+{{- include "meerkat.checkOrder" $value }}
+{{- end }}
+{{- end }}
+{{- end }}

@@ -7,5 +7,10 @@ data:
     {{- include "meerkat.settings" . | nindent 4 }}
   {{- with .Values.settings }}
   20-settings.yml: |
+    {{- if kindIs "string" . }}
+    {{- nindent 4 . }}
+    {{- else }}
+    {{- include "meerkat.checkOrder" . }}
     {{- toYaml . | nindent 4 }}
+    {{- end }}
   {{- end }}
