@@ -41,7 +41,7 @@ struct fan_out {
 	struct mk_list node;
 	struct mk_stanza *stanza;  /* ref */
 	struct mk_stanza *handled; /* ref with a ticket, or NULL: see mk_handled */
-	uint64_t cause;
+	uint64_t cause, payer;
 	uint32_t weight; /* of a copy */
 	uint32_t pending, sent, n;
 	bool has_copies; /* or else all get the stanza itself */
@@ -117,11 +117,16 @@ static struct mk_stanza *take_up(const struct fan_out *f, const struct member *m
 	return s;
 }
 
+static int64_t bytes_of(const struct fan_out *f)
+{
+	return (int64_t)f->n * (f->weight != 0 ? f->weight : (int64_t)sizeof *f->members);
+}
+
 static void fan_out_end(struct fan_out *f)
 {
 	while (f->sent < f->n)
 		mk_jid_unref(&f->members[f->sent++].to);
-	mk_admission_expect(-(int64_t)f->n * f->weight);
+	mk_admission_expect(f->payer, -bytes_of(f));
 	while (f->pending-- != 0)
 		mk_cause_remove(f->cause, MK_PENDING_PARCEL);
 	if (f->handled != NULL)
@@ -246,7 +251,8 @@ static struct room *room_new(const struct mk_jid *jid)
 }
 
 /* Queues s for n members, which the caller fills in, and charges that to the sender. */
-static struct fan_out *fan_out_new(struct room *r, struct mk_stanza *s, uint32_t n, uint32_t weight)
+static struct fan_out *fan_out_new(struct room *r, const struct mk_ev_stanza *ev, struct mk_stanza *s,
+	uint32_t n, uint32_t weight)
 {
 	struct fan_out *f = mk_alloc(sizeof *f + n * sizeof *f->members);
 	const uint64_t pieces = 1 + (uint64_t)n * weight / PENDING_BYTES;
@@ -254,10 +260,11 @@ static struct fan_out *fan_out_new(struct room *r, struct mk_stanza *s, uint32_t
 	f->stanza = mk_stanza_ref(s);
 	f->handled = mk_handled != NULL ? mk_stanza_ref(mk_stanza_ticket(mk_handled)) : NULL;
 	f->cause = mk_cause;
+	f->payer = ev != NULL ? mk_payer_of(ev->from) : mk_cause;
 	f->weight = weight;
 	f->n = n;
 	f->may_be_stored = mk_stanza_may_wait(s);
-	mk_admission_expect((int64_t)n * weight);
+	mk_admission_expect(f->payer, bytes_of(f));
 	mk_admission_charge(f->cause, (size_t)n * weight);
 	for (; f->pending < pieces && f->pending < MK_WINDOW_ALONE; f->pending++)
 		mk_cause_add(f->cause, MK_PENDING_PARCEL);
@@ -267,17 +274,18 @@ static struct fan_out *fan_out_new(struct room *r, struct mk_stanza *s, uint32_t
 
 /* ---- a new message --------------------------------------------------------------------------- */
 
-static void share_later(struct room *r, struct mk_stanza *s, const struct mk_jid *const *to, uint32_t n,
-	uint32_t weight)
+static void share_later(struct room *r, const struct mk_ev_stanza *ev, struct mk_stanza *s,
+	const struct mk_jid *const *to, uint32_t n, uint32_t weight)
 {
-	struct fan_out *f = fan_out_new(r, s, n, weight);
+	struct fan_out *f = fan_out_new(r, ev, s, n, weight);
 
 	r->has_unkept |= f->may_be_stored;
 	for (uint32_t k = 0; k < n; k++)
 		f->members[k].to = mk_jid_ref(to[k]);
 }
 
-static void send_unstored(struct mk_stanza *s, const struct mk_jid *const *to, uint32_t n)
+static void send_unstored(const struct mk_ev_stanza *ev, struct mk_stanza *s, const struct mk_jid *const *to,
+	uint32_t n)
 {
 	const uint32_t weight = weight_of(s);
 	struct room *r = room_find(s->from);
@@ -285,7 +293,7 @@ static void send_unstored(struct mk_stanza *s, const struct mk_jid *const *to, u
 	if (r == NULL && (uint64_t)n * weight >= SMALL_BYTES && hurry != MK_HURRY_ALL)
 		r = room_new(s->from);
 	if (r != NULL)
-		share_later(r, s, to, n, weight);
+		share_later(r, ev, s, to, n, weight);
 	for (uint32_t k = 0; r == NULL && k < n; k++)
 		mk_send_to(s, to[k]);
 }
@@ -305,7 +313,7 @@ static struct mk_stanza *kept_copy(const struct mk_ev_stanza *ev, struct mk_stan
 static void send_later(struct room *r, const struct mk_ev_stanza *ev, struct mk_stanza *s,
 	const struct mk_jid *const *to, uint32_t n, uint32_t weight, bool is_once)
 {
-	struct fan_out *f = fan_out_new(r, s, n, weight);
+	struct fan_out *f = fan_out_new(r, ev, s, n, weight);
 
 	f->has_copies = f->may_be_stored = true;
 	f->is_once = is_once;
@@ -350,7 +358,7 @@ void mk_send_to_members(const struct mk_ev_stanza *ev, struct mk_stanza **s, con
 	if (n != 0 && mk_stanza_storable(*s))
 		send_copies(ev, *s, to, n);
 	else if (n != 0)
-		send_unstored(*s, to, n);
+		send_unstored(ev, *s, to, n);
 	mk_cause_swap(cause);
 	mk_stanza_unref(s);
 }
@@ -387,7 +395,7 @@ void mk_send_paced(const struct mk_jid *home, struct mk_stanza *s, const struct 
 	} else if (mk_stanza_storable(s)) {
 		send_later(r != NULL ? r : room_new(home), NULL, s, &to, 1, weight, false);
 	} else {
-		share_later(r != NULL ? r : room_new(home), s, &to, 1, weight);
+		share_later(r != NULL ? r : room_new(home), NULL, s, &to, 1, weight);
 	}
 }
 

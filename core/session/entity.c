@@ -16,6 +16,7 @@
 #include "session/delivered.h"
 #include "session/parcel.h"
 #include "session/tables.h"
+#include "store/admission.h"
 #include "base/ban.h"
 
 #define TURN_PARCELS 100               /* that waited, handed on in one turn: others want theirs, too */
@@ -142,15 +143,29 @@ void mk_entity_hold(struct mk_entity *e)
 	e->held++;
 }
 
-static struct mk_list *queue_for(struct mk_entity *e, const struct mk_parcel *p)
+static struct mk_list *queue_for(struct mk_entity *e, struct mk_parcel *p)
 {
+	const struct mk_stanza *s = p->stanza;
+
 	if (e->queue == NULL) {
 		e->queue = mk_alloc(sizeof *e->queue);
 		mk_list_init(e->queue);
 	}
 	e->queue_n++;
 	mk_cause_add(p->cause, MK_PENDING_PARCEL);
+	/* Presence and answers are shared by many, or the result of work that was admitted. */
+	if (s != NULL && (s->match & (MK_M_MESSAGE | MK_M_IQ) || p->session != NULL))
+		p->held_note = mk_admission_note_held(p->cause != 0 ? p->cause : mk_payer_of(s->from),
+			mk_stanza_bytes(s));
 	return e->queue;
+}
+
+static void note_dequeued(struct mk_parcel *p)
+{
+	mk_cause_remove(p->cause, MK_PENDING_PARCEL);
+	if (p->held_note != 0)
+		mk_admission_note_released(p->held_note);
+	p->held_note = 0;
 }
 
 void mk_entity_queue(struct mk_entity *e, struct mk_parcel *p)
@@ -181,7 +196,7 @@ void mk_entity_forward(struct mk_entity *e)
 	e->queue_n = 0;
 	while ((n = mk_list_pop(&waiting)) != NULL) {
 		struct mk_parcel *p = MK_CONTAINER(n, struct mk_parcel, task.node);
-		mk_cause_remove(p->cause, MK_PENDING_PARCEL);
+		note_dequeued(p);
 		if (p->kind->follow == NULL || !p->kind->follow(p))
 			p->kind->run(p, e);
 	}
@@ -278,7 +293,7 @@ static void release(struct mk_entity *e, bool has_waited)
 			break;
 		struct mk_parcel *p = MK_CONTAINER(n, struct mk_parcel, task.node);
 		e->queue_n--;
-		mk_cause_remove(p->cause, MK_PENDING_PARCEL);
+		note_dequeued(p);
 		e->held = 0;
 		e->kept++;
 		mk_parcel_run(p);

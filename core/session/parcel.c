@@ -3,7 +3,9 @@
  */
 #include "session/parcel.h"
 
+#include <meerkat/hash.h>
 #include "base/assert.h"
+#include "domain/domain.h"
 #include "loop/budget.h"
 #include "loop/cause.h"
 #include "loop/gather.h"
@@ -44,6 +46,13 @@ void mk_parcel_weigh(struct mk_parcel *p, uint32_t bytes)
 }
 
 int64_t mk_parcels_weight(void) { return atomic_load_explicit(&weight, memory_order_relaxed); }
+
+uint64_t mk_payer_of(const struct mk_jid *from)
+{
+	if (from == NULL)
+		return 0;
+	return mk_domain_of(from) != NULL ? from->bare_hash : mk_hash_str(mk_jid_domain(from));
+}
 
 void mk_parcel_free(struct mk_parcel *p)
 {

@@ -59,6 +59,7 @@ struct mk_parcel {
 	uint8_t recheck;               /* enum mk_recheck (route/recheck.h)     */
 	uint8_t hops;                  /* how many nodes have forwarded it      */
 	uint32_t weight;               /* mk_parcel_weigh                       */
+	uint32_t held_note;            /* mk_admission_note_held, or 0          */
 	mk_post_fn *post;              /* mk_entity_post's                      */
 	struct mk_inst *inst;
 	void *data;
@@ -78,6 +79,9 @@ void mk_parcels_thread_end(void);
 /* Sets the bytes that p adds to mk_parcels_weight until it is freed. Any thread. */
 void mk_parcel_weigh(struct mk_parcel *p, uint32_t bytes);
 int64_t mk_parcels_weight(void);
+/* Who is charged for a waiting stanza with this 'from', if no account has caused it: an account of ours, or
+ * else the whole domain. from may be NULL. */
+uint64_t mk_payer_of(const struct mk_jid *from);
 /* From this size on, mk_parcel_send weighs a message that no account has caused. */
 #define MK_PARCEL_LARGE (8 << 10)
 /* Call this when p goes to another node: makes the completion of the stanza being handled (mk_handled)

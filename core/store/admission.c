@@ -22,13 +22,15 @@
 #define SHARE_PARTS 16 /* a sender's share is this part of the queue */
 #define SHARE_MAX (1 << 20)
 #define ROWS_PER_MESSAGE 4
+#define SMALL_SHARE (16 << 10) /* once the stanzas for held entities weigh as much as a full queue */
+#define HELD_UNIT 256          /* bytes; with it, their size and their place fit into 32 bits */
 /* Shortages. That of a long queue is its lag, between these. */
 #define CROWDED_MS 100
 #define LONG_MS 1000
 #define FULL_MS 5000
 #define AFTER_LONG_USEC 10000000
 
-_Atomic bool mk_admission_has_long_queue;
+_Atomic bool mk_admission_has_long_queue, mk_admission_has_many_waiting;
 static _Atomic uint32_t round_number;
 /* The round in the high half, and its messages in the low one. Senders who share a bucket share its count,
  * and a race only loses a few messages from it. */
@@ -41,13 +43,78 @@ struct added {
 };
 static struct added added[1 << BUCKET_BITS];
 static _Atomic uint32_t crowded_times;
-static _Atomic int64_t expected;
 /* What has been admitted since the reserve was used up. */
 static _Atomic int64_t beyond_reserve;
+
+/* Bytes that wait in fan-outs, and for held entities. Senders with the same place share their count. */
+static _Atomic int64_t expected, held;
+static struct waiting {
+	_Atomic int64_t bytes, at_login;
+} waiting[1 << BUCKET_BITS];
 
 static size_t place_of(uint64_t sender)
 {
 	return sender * UINT64_C(0x9e3779b97f4a7c15) >> (64 - BUCKET_BITS);
+}
+
+static int64_t share_bytes(void)
+{
+	const int64_t part = mk_append_limit() / SHARE_PARTS;
+
+	return part < SHARE_MAX ? part : SHARE_MAX;
+}
+
+/* ---- stanzas that have no rows yet ----------------------------------------------------------- */
+
+static bool has_many_waiting(void)
+{
+	return expected + held > mk_append_limit() / 2;
+}
+
+static void add_waiting(_Atomic int64_t *total, size_t place, int64_t bytes)
+{
+	struct waiting *w = &waiting[place];
+	const int64_t own = w->bytes += bytes;
+
+	if (own < w->at_login)
+		w->at_login = own;
+	*total += bytes;
+	/* The next call corrects the result of a race. */
+	if (mk_admission_has_many_waiting != has_many_waiting())
+		mk_admission_has_many_waiting = has_many_waiting();
+}
+
+void mk_admission_expect(uint64_t sender, int64_t bytes)
+{
+	add_waiting(&expected, place_of(sender), bytes);
+}
+
+uint32_t mk_admission_note_held(uint64_t sender, size_t bytes)
+{
+	const uint32_t most = UINT32_MAX >> BUCKET_BITS;
+	const uint32_t units = bytes / HELD_UNIT < most ? (uint32_t)(bytes / HELD_UNIT) + 1 : most;
+
+	add_waiting(&held, place_of(sender), (int64_t)units * HELD_UNIT);
+	return units << BUCKET_BITS | (uint32_t)place_of(sender);
+}
+
+void mk_admission_note_released(uint32_t note)
+{
+	add_waiting(&held, note % (1 << BUCKET_BITS), -(int64_t)(note >> BUCKET_BITS) * HELD_UNIT);
+}
+
+static bool is_ahead(uint64_t sender, bool is_message)
+{
+	const struct waiting *w = &waiting[place_of(sender)];
+
+	return has_many_waiting() &&
+		w->bytes - (is_message ? 0 : w->at_login) >=
+		(held < mk_append_limit() ? share_bytes() : SMALL_SHARE);
+}
+
+bool mk_admission_is_ahead(uint64_t sender)
+{
+	return is_ahead(sender, true);
 }
 
 /* ---- shares of a crowded queue --------------------------------------------------------------- */
@@ -75,6 +142,9 @@ void mk_admission_charge(uint64_t sender, size_t bytes)
 
 void mk_admission_note_login(uint64_t account)
 {
+	struct waiting *w = &waiting[place_of(account)];
+
+	w->at_login = w->bytes;
 	if (mk_append_is_crowded()) {
 		struct added *a = added_by(account);
 
@@ -99,7 +169,7 @@ static bool take_reserve(size_t bytes)
 static bool is_within_share(uint64_t sender, size_t bytes, bool is_message)
 {
 	const struct added *a = added_by(sender);
-	const int64_t part = mk_append_limit() / SHARE_PARTS, share = part < SHARE_MAX ? part : SHARE_MAX;
+	const int64_t share = share_bytes();
 
 	return is_message ? a->bytes + (int64_t)bytes < share && take_reserve(bytes)
 			  : a->bytes - a->at_login < share;
@@ -159,11 +229,6 @@ static bool is_within(uint64_t sender, uint32_t more, uint32_t most)
 
 /* ---- decisions ------------------------------------------------------------------------------- */
 
-void mk_admission_expect(int64_t bytes)
-{
-	expected += bytes;
-}
-
 static bool is_booked_up(void)
 {
 	return mk_append_is_crowded() && mk_append_queued_bytes() + expected >= mk_append_limit();
@@ -172,7 +237,8 @@ static bool is_booked_up(void)
 static bool has_room(uint64_t sender, size_t bytes, bool is_message, uint32_t most)
 {
 	const bool has_for_all = mk_append_has_room(bytes) && !is_booked_up();
-	const bool has = (has_for_all || is_within_share(sender, bytes, is_message)) &&
+	const bool has = !is_ahead(sender, is_message) &&
+		(has_for_all || is_within_share(sender, bytes, is_message)) &&
 		(!is_message || (is_within(sender, 1, most) && mk_pace_allows(sender)));
 
 	/* A stream's message is handled in any case. */
@@ -193,7 +259,7 @@ bool mk_admission_may_go_on(uint64_t sender, size_t bytes, bool is_message)
 bool mk_admission_may_resume(uint64_t sender)
 {
 	return !mk_append_full() && !is_booked_up() && is_within(sender, 0, STREAM_MESSAGES) &&
-		mk_pace_allows(sender);
+		mk_pace_allows(sender) && !is_ahead(sender, true);
 }
 
 static int64_t shortage_of(const struct mk_store_backend *b)
@@ -213,9 +279,9 @@ static int64_t shortage_of(const struct mk_store_backend *b)
 
 uint32_t mk_admission_own_shortage(void)
 {
-	int64_t worst = mk_append_is_crowded() ? CROWDED_MS : 0;
+	int64_t worst = mk_append_is_crowded() || held > mk_append_limit() / 2 ? CROWDED_MS : 0;
 
-	if (mk_append_full())
+	if (mk_append_full() || held > mk_append_limit())
 		return mk_append_is_overfull() ? MK_SHORTAGE_MAX : FULL_MS;
 	for (unsigned k = 0; k < mk_store_backend_count(); k++) {
 		const int64_t ms = shortage_of(mk_store_backend_at(k));

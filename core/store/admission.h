@@ -9,6 +9,9 @@
  * From half of its limit on the queue is crowded, and what each sender adds is counted. Those who stay within
  * a small share may use a reserve beyond the limit.
  *
+ * Stanzas that wait for a held entity or in a fan-out have no rows yet. They are counted by themselves, and
+ * whoever has more than a share of them waits while there are many.
+ *
  * A sender is any number, such as the hash of an account. Any thread, unless a function says otherwise.
  */
 #ifndef MK_STORE_ADMISSION_H
@@ -20,13 +23,14 @@
 /* How often a stream that waits asks mk_admission_may_resume. */
 #define MK_ADMISSION_POLL_MS 100
 
-extern _Atomic bool mk_admission_has_long_queue;
+extern _Atomic bool mk_admission_has_long_queue, mk_admission_has_many_waiting;
 extern uint32_t mk_append_metric_held_back;
 
 /* Usually false, and then there is room for everybody. */
 static inline bool mk_admission_applies(void)
 {
 	return atomic_load_explicit(&mk_admission_has_long_queue, memory_order_relaxed) ||
+		atomic_load_explicit(&mk_admission_has_many_waiting, memory_order_relaxed) ||
 		atomic_load_explicit(&mk_pace_until, memory_order_relaxed) != 0 || mk_append_is_crowded();
 }
 
@@ -41,7 +45,12 @@ bool mk_admission_takes_rows(void);
 void mk_admission_note_login(uint64_t account);
 void mk_admission_charge(uint64_t sender, size_t bytes);
 /* Adds to the bytes of copies that wait in fan-outs. They count as part of a crowded queue. */
-void mk_admission_expect(int64_t bytes);
+void mk_admission_expect(uint64_t sender, int64_t bytes);
+/* Counts a stanza while it waits for a held entity. The result is for mk_admission_note_released. */
+uint32_t mk_admission_note_held(uint64_t sender, size_t bytes);
+void mk_admission_note_released(uint32_t note);
+/* Whether too many of the sender's stanzas wait in those two ways. */
+bool mk_admission_is_ahead(uint64_t sender);
 /* mk_admit_input for a copy of a fan-out. It stops earlier, because many copies are under way at once. */
 bool mk_admit_copy(uint64_t sender, size_t bytes);
 

@@ -51,6 +51,7 @@ struct mk_xmlstream {
 	int64_t too_fast;              /* µs, by the stanza that is handed over */
 	bool is_held;                  /* it waits for that timer, or for its turn */
 	bool waits_for_turn;
+	uint64_t payer;                /* of its last stanza (mk_payer_of), or 0 */
 	bool lacks_room;               /* for more messages (store/admission.h) */
 	bool is_heard_out;             /* its link is over: nothing can wait    */
 	bool is_open;                  /* we have sent a header                 */
@@ -397,6 +398,11 @@ int mk_xmlstream_stanza(struct mk_xmlstream *x, struct mk_stanza **out)
 		x->lacks_room = (bytes >= MK_PARCEL_LARGE && is_far_ahead()) ||
 			(mk_admission_applies() && !mk_admission_may_go_on((uintptr_t)x, bytes, true));
 	}
+	if (MK_UNLIKELY(mk_admission_has_many_waiting) &&
+	    (x->coming->kind == MK_MESSAGE || x->coming->type == MK_TYPE_SET)) {
+		x->payer = mk_payer_of(x->coming->from);
+		x->lacks_room |= mk_admission_is_ahead(x->payer);
+	}
 	*out = x->coming;
 	x->coming = NULL;
 	return 0;
@@ -466,7 +472,8 @@ static void rate_allows(struct mk_wtimer *t)
 {
 	struct mk_xmlstream *x = MK_CONTAINER(t, struct mk_xmlstream, timer);
 
-	x->lacks_room = x->lacks_room && (!mk_admission_may_resume((uintptr_t)x) || is_far_ahead());
+	x->lacks_room = x->lacks_room && (!mk_admission_may_resume((uintptr_t)x) || is_far_ahead() ||
+		(x->payer != 0 && mk_admission_is_ahead(x->payer)));
 	if (x->lacks_room)
 		mk_wtimer_start(t, MK_ADMISSION_POLL_MS, rate_allows);
 	else

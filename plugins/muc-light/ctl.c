@@ -9,6 +9,7 @@
 #include "workarounds.h"
 
 #include <meerkat/address_state.h>
+#include <meerkat/admission.h>
 #include <meerkat/carry.h>
 #include <meerkat/cursor.h>
 #include <meerkat/region.h>
@@ -111,6 +112,12 @@ const struct mk_removal_handler light_removal = { .size = sizeof light_removal,
 
 #define ROOM_ARG { "room", MK_ARG_JID, false, "the room's address" }
 
+/* A flood must not keep anybody from removing its sender, and members can be removed only once. */
+static bool is_removal(const struct wish *w)
+{
+	return w->what == DESTROY || (w->what == AFFILIATE && w->affs.v[0].is == AFF_NONE);
+}
+
 /* Takes w. */
 static int wanted(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, struct wish *w)
 {
@@ -128,7 +135,19 @@ static int wanted(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, stru
 		wish_clear(w);
 		return err;
 	}
+	/* Each member gets a notice, so a change counts as a message. */
+	const struct mk_jid *account = mk_cmd_asked_by(c)->account;
+	const uint64_t sender = mk_jid_hash(account != NULL ? account : w->room);
+
+	if (!is_removal(w) && !mk_admit_input(sender, 0, true)) {
+		wish_clear(w);
+		return mk_cmd_fail(c, -MK_EAGAIN, "storage is too far behind; try again later");
+	}
+	const uint64_t previous = account != NULL ? mk_charge_to(sender) : 0;
+
 	err = change_from_job(i, st, w, &o);
+	if (account != NULL)
+		mk_charge_to(previous);
 	if (err < 0)
 		return cmd_storage_error(c, err);
 	for (size_t k = 0; k < sizeof known / sizeof *known; k++)

@@ -15,6 +15,7 @@ from mk.api import Api, basic
 from mk.backends import metric
 from mk.component import Component, listen
 from mk.dqlite import eventually
+from mk.light import Room as Group
 from mk.muc import Room
 from mk.pubsub import ENTRY, PUBSUB, Stage, ok
 from support.chat import ROOT, App, changes
@@ -30,7 +31,8 @@ _schemas = itertools.count()
 def site(make_server: Any) -> Any:
     def make(server: Any = None, **storage: Any) -> Any:
         db, schema = database.shared("pgsql"), "admission%d" % next(_schemas)
-        config = changes(component={"secret": "secret"}, echo={})
+        config = changes(component={"secret": "secret"}, echo={}, heap={})
+        config["host_types"]["people"]["plugins"]["muc-light"] = {"message_rate": 0}
         config["server"] = server or {}
         config["storage"] = {"default": "pgsql", "backends": {"pgsql": db.settings_for(schema)}, **storage}
         s = listen_http(make_server(config, start=False))
@@ -249,6 +251,71 @@ def test_a_component_waits_and_loses_nothing(site: Any, connect: Any) -> None:
                 time.sleep(2)
                 assert queued(s) < 1.5 * MEMORY
             assert [next_text(bob) for _ in texts] == texts
+
+
+def heap(s: Any) -> int:
+    row = s.command("heap")["rows"][0]
+    return int(row["peak_of_arenas"] + row["mapped"])
+
+
+@pytest.mark.simulated(only=True)
+@pytest.mark.parametrize("way, size", [("client", 20000), ("component", 4000), ("chat", 20000)])
+def test_messages_for_a_held_recipient_count(site: Any, connect: Any, way: str, size: int) -> None:
+    """They have no rows yet. The first one holds the account until its block list can be read."""
+    s = site(append_memory=MEMORY)
+    bob, ann, cleo = s.account(), App(s), connect(s.account(), server=s, presence="")
+    texts = ["%d %s" % (k, "x" * size) for k in range(10 * MEMORY // size)]
+    with contextlib.ExitStack() as stack:
+        sender, name_ = connect(ann.account, server=s), ""
+        if way == "component":
+            sender = stack.enter_context(Component(s, s.component_port, "irc." + s.domain).login("secret"))
+            name_ = " from='a@irc.%s'" % s.domain
+        stanza = "<message%s to='%s' type='chat'><body>%%s</body></message>" % (name_, bob.jid)
+        ann.send(cleo.account, "first")
+        assert next_text(cleo) == "first"
+        before = heap(s)
+        with s.db.locked(s.schema, "privacy_lists"):
+            if way == "chat":
+                statuses = (ann.post(bob, text=words)[0] for words in texts)
+                texts = texts[:len(list(itertools.takewhile(lambda status: status == 200, statuses)))]
+                assert ann.post(bob, text="refused")[0] == 503
+            else:
+                stack.enter_context(writing(sender, "".join(stanza % words for words in texts)))
+                time.sleep(3)
+            assert s.sanitized or heap(s) - before < 6 * MEMORY
+            cleo.message(cleo.jid, "quiet")
+            assert next_text(cleo) == "quiet"
+    reader = connect(bob, server=s, presence="")
+    assert [next_text(reader) for _ in texts[:100]] == texts[:100]
+
+
+@pytest.mark.simulated(only=True)
+@pytest.mark.parametrize("way", ["configure", "operator", "chat"])
+def test_requests_wait_for_the_copies_of_earlier_ones(site: Any, connect: Any, way: str) -> None:
+    """The queue of rows stays short here, because the copies take turns."""
+    s = site(append_memory=16 * MEMORY)
+    ann, group = App(s), Group("all@muclight." + s.domain)
+    members = [s.account() for _ in range(100)]
+    users = "".join("<user affiliation='member'>%s</user>" % m.jid for m in members)
+    owner = connect(ann.account, server=s)
+    assert group.set(owner, "create", "<occupants>%s</occupants>" % users) is None
+    owner.close()
+    slow_down(s, 0.01)
+
+    def change(k: int) -> int:
+        fields = {"fields": "subject=%d" % k}
+        if way == "chat":
+            return ann.post(group, text=str(k))[0]
+        if way == "configure":
+            return ann("PATCH", "/light-rooms/%s/config" % group.jid, fields)[0]
+        with Api(s.http, basic(*ROOT)) as api:
+            return int(api("PATCH", "/api/v1/light-rooms/%s/config" % group.jid, fields)[0])
+
+    assert next((status for status in map(change, range(120)) if status not in (200, 204)), None) == 503
+    s.ctl("muc-light", "affiliation", group.jid, members[0].jid, "none")
+    App(s).send(members[1], "quiet")
+    s.db.psql("DROP TRIGGER slow ON archive_box", schema=s.schema)
+    eventually(lambda: change(200) in (200, 204))
 
 
 def bulk(s: Any, connect: Any, count: int) -> Any:
