@@ -16,6 +16,7 @@
 #include <poll.h>
 
 #include "base/cluster_ops.h"
+#include "base/memory.h"
 #include "loop/cause.h"
 #include "route/route.h"
 #include "store/admission.h"
@@ -76,6 +77,9 @@ static uint32_t weight_of(const struct mk_stanza *s)
 
 static bool has_room(const struct mk_jid *home, uint32_t weight, bool may_be_stored)
 {
+	/* Each client that reads slowly keeps a copy of a large stanza in its output. */
+	if (weight >= COPY_BYTES + LARGE_BYTES && mk_memory_output_must_shrink())
+		return false;
 	return weight == 0 ||
 		(mk_parcels_weight() < mk_append_limit() / QUEUE_SHARE &&
 			(!may_be_stored || mk_admit_copy(home->bare_hash, weight)));

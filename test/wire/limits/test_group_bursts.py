@@ -9,7 +9,7 @@ import pytest
 
 from mk import text
 from mk.light import Light
-from mk.pubsub import ENTRY, Node, items, ok
+from mk.pubsub import ENTRY, PUBSUB, Node, Stage, items, ok
 
 LIMIT_MB = 128
 OTHERS = 200
@@ -112,3 +112,26 @@ def test_events_for_many_subscribers(make_server: Any, connect: Any) -> None:
     assert [items(last.until(items))[0][0] for _ in range(6)] == list("012345")
     if not s.sanitized:
         assert peak_megabytes(s.pid) < LIMIT_MB
+
+
+@pytest.mark.real_time("measures memory")
+def test_personal_events_for_contacts_who_do_not_read(make_server: Any, connect: Any) -> None:
+    limit = 64
+    s = make_server({"limits": {"memory": "%dMB" % limit}}, start=False)
+    if s.sanitized:  # which needs more than that for the logins alone
+        s.config["limits"]["memory"] = "4GB"
+    stage, node = Stage(s.start(), connect), Node(None, "urn:example:news")
+    ann, contacts = stage.person(), [stage.client(s.account(), node.node) for _ in range(OTHERS)]
+    for c in contacts:
+        stage.friends(ann, c)
+    ok(node.create(ann))
+    request = "<iq type='set' id='p'><pubsub xmlns='%s'><publish node='%s'><item id='%d'>%s</item></publish>"
+    ann.sock.settimeout(120)
+    burst = "".join(request % (PUBSUB, node.node, k, ENTRY % ("x" * 200000)) + "</pubsub></iq>"
+                    for k in range(4))
+    threading.Thread(target=ann.sock.sendall, args=[burst.encode()], daemon=True).start()
+    time.sleep(3)
+    assert s.sanitized or peak_megabytes(s.pid) < limit
+    for c in contacts[1:]:
+        c.hang_up()
+    assert [items(contacts[0].until(items))[0][0] for _ in range(4)] == list("0123")
