@@ -6,7 +6,9 @@
  */
 #include "chat.h"
 
+#include <meerkat/cache.h>
 #include <meerkat/cursor.h>
+#include <meerkat/memory.h>
 #include <meerkat/svc/archive.h>
 #include <meerkat/svc/rooms.h>
 #include <stdio.h>
@@ -15,6 +17,9 @@
 #include "../lib/json-members/json_members.h"
 
 #define BATCH 50
+#define BATCH_MIN 2
+#define MEMORY_SHARE 64         /* a batch may take this part of limits.memory */
+#define ENTRY_BYTES (256 << 10) /* assumed until some have been read */
 
 const struct mk_jid *history_question(struct mk_arena *a, const struct history_query *h, struct mk_str *out)
 {
@@ -137,24 +142,37 @@ static int64_t take_batch(struct reader *r)
 	return passed;
 }
 
+/* A user has several reads under way, and each entry can be as large as a stanza. */
+static uint32_t batch_size(size_t entry_bytes)
+{
+	const int64_t n = mk_memory_limit() / MEMORY_SHARE / (int64_t)(entry_bytes + 1);
+
+	return n < BATCH_MIN ? BATCH_MIN : n > BATCH ? BATCH : (uint32_t)n;
+}
+
 /* Returns the id at which the next page begins, 0 at the end, or an error. */
 static int64_t read_range(struct reader *r, const struct mk_jid *owner)
 {
 	const struct history_query *h = &r->query;
-	struct mk_archive_range range = { sizeof range, h->after, h->before, h->with, BATCH, h->is_forward };
+	struct mk_archive_range range = { sizeof range, h->after, h->before, h->with, batch_size(ENTRY_BYTES),
+		h->is_forward };
 	int64_t passed = 0;
 
 	/* A room's archive finds entries by their author. */
 	if (h->is_group)
 		range.with = h->own != NULL ? h->user : NULL;
-	for (int64_t seen = 0; seen < h->depth && !is_full(r); seen += BATCH) {
+	for (int64_t seen = 0; seen < h->depth && !is_full(r);) {
 		MK_SCRATCH(r->st);
+		const size_t before = mk_arena_bytes(mk_store_arena(r->st));
 		const int n = (h->is_forward ? r->svc->following : r->svc->range)(r->archive, r->st, owner,
 			&range, add_to_batch, r);
+		const size_t bytes = mk_arena_bytes(mk_store_arena(r->st)) - before;
 
 		passed = take_batch(r);
-		if (n < BATCH && (n < 0 || !is_full(r)))
+		if (n < (int)range.limit && (n <= 0 || !is_full(r)))
 			return n < 0 ? n : 0;
+		seen += range.limit;
+		range.limit = batch_size(bytes / (size_t)n);
 		*(h->is_forward ? &range.after : &range.before) = passed;
 	}
 	return passed;
