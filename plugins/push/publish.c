@@ -12,6 +12,7 @@
 #include "history.h"
 #include "known.h"
 #include "notice.h"
+#include "order.h"
 #include "retry.h"
 #include "sender.h"
 
@@ -36,7 +37,9 @@ struct sent {
 	struct retry *retry;           /* may be NULL                           */
 	publish_tell_fn *tell;         /* of a test, else NULL                  */
 	void *tell_data;
-	/* while a sender has it */
+	struct turn turn;              /* among the device's notifications      */
+	bool is_for_sender;
+	/* while it waits for its turn, or a sender has it */
 	struct mk_stanza *iq;
 	struct mk_async *async;
 	/* the result */
@@ -134,11 +137,14 @@ static void conclude(struct mk_inst *i, void *data)
 
 	if (x->outcome != MK_PUSH_SENT && x->outcome != MK_PUSH_SKIPPED)
 		mk_metric_add(i, FAILED, 1);
-	if (x->outcome == MK_PUSH_RETRY && x->retry != NULL && !retry_later(i, &x->retry, x->retry_after_ms))
+	/* A retry would bring an older count than that of the next one. */
+	if (x->outcome == MK_PUSH_RETRY && x->retry != NULL && !turn_has_followers(&x->turn) &&
+	    !retry_later(i, &x->retry, x->retry_after_ms))
 		name = "given up";
 	if (x->outcome != MK_PUSH_SKIPPED)
 		history_note(i, x->user, x->service, x->node,
 			mk_arena_printf(mk_turn_arena(), "%s: %s", name, x->detail), false);
+	turn_end(&x->turn);
 	if (x->outcome == MK_PUSH_GONE || x->outcome == UNCLEAR ||
 	    (x->outcome == MK_PUSH_SENT && x->had_errors))
 		mk_job(i, count_answer, has_counted, x);
@@ -237,7 +243,7 @@ static void sender_has_ended(struct mk_inst *i, void *data)
 
 /* ---- a notification ------------------------------------------------------------------------- */
 
-struct request { struct mk_stanza *iq; struct sent *sent; bool is_for_sender; };
+struct request { struct mk_stanza *iq; struct sent *sent; };
 
 /* Fills in *out, and returns the <item/> that the notification goes into. NULL: d has no valid address. */
 static struct mk_elem *request_make(struct mk_inst *i, const struct device *d, const struct mk_jid *user,
@@ -250,7 +256,7 @@ static struct mk_elem *request_make(struct mk_inst *i, const struct device *d, c
 
 	if (mk_jid_parsez(d->service, &service) < 0)
 		return NULL;
-	out->is_for_sender = sender_of(i, user, d, &s) || sender_is_missing(i, service, options);
+	const bool is_for_sender = sender_of(i, user, d, &s) || sender_is_missing(i, service, options);
 	out->iq = mk_stanza_new(MK_IQ, "set", user, service);
 	mk_jid_unref(&service);
 	pubsub = mk_elem_add(mk_stanza_root(out->iq), "pubsub", NS_PUBSUB);
@@ -260,20 +266,25 @@ static struct mk_elem *request_make(struct mk_inst *i, const struct device *d, c
 		mk_elem_adopt(mk_elem_add(pubsub, "publish-options", NULL),
 			mk_elem_copy(mk_stanza_arena(out->iq), options));
 	out->sent = sent_new(user, d->service, d->node);
+	out->sent->is_for_sender = is_for_sender;
 	out->sent->had_errors = d->errors != 0;
 	return mk_elem_add(publish, "item", NULL);
+}
+
+static bool is_for_webpush(const struct sent *x)
+{
+	struct mk_jid *service = NULL;
+	bool is = mk_plugin_service("webpush", x->user, &service) == 0 &&
+		mk_streq(mk_jid_full(service), x->service);
+
+	mk_jid_unref(&service);
+	return is;
 }
 
 /* Our own service for browsers encrypts each notification, so no app server learns its details. */
 static bool wants_details(const struct request *q, const struct device *d)
 {
-	struct mk_jid *service = NULL;
-	bool wants = mk_elem_child(d->enable, "details", NS_WEBPUSH) != NULL &&
-		mk_plugin_service("webpush", q->sent->user, &service) == 0 &&
-		mk_streq(mk_jid_full(service), d->service);
-
-	mk_jid_unref(&service);
-	return wants;
+	return mk_elem_child(d->enable, "details", NS_WEBPUSH) != NULL && is_for_webpush(q->sent);
 }
 
 /* Returns the <notification/>. */
@@ -283,26 +294,56 @@ static const struct mk_elem *request_fill(const struct request *q, struct mk_ele
 	struct mk_elem *notification = mk_elem_add(item, "notification", NS);
 	struct payload p = *payload;
 
-	if (!q->is_for_sender && p.message != NULL && wants_details(q, d)) {
+	if (!q->sent->is_for_sender && p.message != NULL && wants_details(q, d)) {
 		p.shows_sender = p.shows_names = p.shows_call_end = true;
 		p.shows_body = !push_is_encrypted(mk_stanza_elem(p.message));
 	}
-	if (q->is_for_sender)
+	if (q->sent->is_for_sender)
 		payload_write_plain(notification, &p);
 	else
 		payload_write(notification, d->enable, &p);
 	return notification;
 }
 
-static void request_send(struct mk_inst *i, struct request *q)
+static void send_now(struct mk_inst *i, struct sent *x)
 {
 	mk_metric_add(i, SENT, 1);
-	if (q->is_for_sender) {
-		q->sent->iq = q->iq;
-		mk_async(i, hand_over, sender_has_ended, q->sent);
-	} else {
-		mk_iq_ask(i, &q->iq, ANSWER_MS, on_answer, q->sent);
+	if (x->is_for_sender)
+		mk_async(i, hand_over, sender_has_ended, x);
+	else
+		mk_iq_ask(i, &x->iq, ANSWER_MS, on_answer, x);
+}
+
+static void send_in_turn(struct mk_inst *i, void *data)
+{
+	struct sent *x = data;
+
+	/* A stop has no time for a long queue, so it sends only the newest. */
+	if (x->turn.queue != NULL && !(mk_inst_deadline(i) != 0 && turn_has_followers(&x->turn))) {
+		send_now(i, x);
+		return;
 	}
+	turn_end(&x->turn);
+	mk_stanza_unref(&x->iq);
+	sent_free(x);
+}
+
+/* HTTP requests that run at once arrive in any order, while the stream to an app server keeps it. A test
+ * has no count. */
+static void request_send(struct mk_inst *i, struct request *q)
+{
+	struct sent *x = q->sent;
+
+	x->iq = q->iq;
+	if (x->retry == NULL || !(x->is_for_sender || is_for_webpush(x))) {
+		send_now(i, x);
+		return;
+	}
+	const char *name = mk_arena_printf(mk_turn_arena(), "%s %s %s",
+		x->retry->step == CALL_NONE ? "message" : "call", x->service, x->node);
+
+	turn_take(&x->turn, turn_key(x->user, name));
+	turn_await(&x->turn, i, send_in_turn, x);
 }
 
 void publish_test(struct mk_inst *i, const struct device *d, const struct mk_jid *user, publish_tell_fn *tell,
@@ -416,5 +457,5 @@ void batch_send(struct mk_inst *i, struct batch *b)
 	if (b->is_wanted)
 		batch_end(i, b);
 	else
-		mk_job_retried(i, batch_check, batch_end, b);
+		job_in_order(i, turn_key(b->v[0].sent->user, "muting"), batch_check, batch_end, b);
 }

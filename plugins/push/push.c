@@ -26,6 +26,7 @@
 #include "history.h"
 #include "known.h"
 #include "notice.h"
+#include "order.h"
 #include "publish.h"
 #include "retry.h"
 #include "rules.h"
@@ -440,9 +441,11 @@ static void tell(struct mk_inst *i, const struct devices *known, const struct mk
 	struct mk_jid *user = mk_jid_to_bare(to);
 	struct seen seen = who_sees(i, user);
 	const struct notice n = { user, message, to, a, count, seen, step, { NULL, NULL } };
+	/* A call has no count, and must not wait. */
+	const char *key = step == CALL_NONE ? turn_key(user, "reading") : NULL;
 	struct reading *x;
 
-	if (known != NULL && !needs_details(i, &n, known)) {
+	if (known != NULL && !needs_details(i, &n, known) && (key == NULL || !turn_is_taken(key))) {
 		notify(i, &n, known);
 		seen_free(&seen);
 		mk_jid_unref(&user);
@@ -452,7 +455,7 @@ static void tell(struct mk_inst *i, const struct devices *known, const struct mk
 	*x = (struct reading){ .user = user, .to = mk_jid_ref(to), .message = mk_stanza_ref(message),
 		.scope = a.scope, .client = a.client != NULL ? mk_strdup(a.client) : NULL, .count = count,
 		.step = step, .state = known_state(i, user), .seen = seen, .were_known = known != NULL };
-	mk_job_retried(i, read_devices, has_read, x);
+	job_in_order(i, key, read_devices, has_read, x);
 }
 
 /* ---- the operator's rules ------------------------------------------------------------------------ */

@@ -549,6 +549,39 @@ def test_a_burst_for_one_user_delays_no_other(make_server, phone, romeo, tmp_pat
     apns.close()
 
 
+@pytest.mark.simulated(only=True)
+def test_the_last_badge_of_a_burst_is_the_newest(make_server, phone, romeo, tmp_path):
+    """The service refuses some streams, and fails once. Neither repetition may follow a later message."""
+    apns = Apns(tmp_path, APP)
+    apns.refuses_every = 7
+    changes = config({"apns": {APP: apns.settings()}}, sender=True, body=True, count="total")
+    changes["host_types"]["people"]["plugins"]["inbox"] = {}
+    s = make_server(changes)
+    p, texts = phone(s), [str(n) for n in range(40)]
+    apns.scripts[p.token] = [Answer(500, {"reason": "InternalServerError"})]
+    romeo(s).send("".join("<message to='%s' type='chat'><body>%s</body></message>" % (p.jid, words)
+                          for words in texts))
+    time.sleep(30)
+    got = [request.json["aps"] for request in apns.requests[p.token]]
+    assert [aps["alert"]["body"] for aps in got] == texts
+    assert got[-1]["badge"] == len(texts)
+    apns.close()
+
+
+@pytest.mark.simulated(only=True)
+def test_of_a_long_queue_the_newest_notifications_stay(make_server, phone, romeo, tmp_path):
+    apns = Apns(tmp_path, APP)
+    s = make_server(config({"apns": {APP: apns.settings()}, "timeout": "1m"}, sender=True, body=True))
+    p, c = phone(s), romeo(s)
+    apns.scripts[p.token] = [SILENCE]
+    for n in range(1010):
+        c.message(p.jid, str(n))
+    assert apns.take(p.token).json["aps"]["alert"]["body"] == "0"
+    assert apns.take(p.token, timeout=90).json["aps"]["alert"]["body"] == "11"
+    s.stop()
+    apns.close()
+
+
 def test_a_burst_to_a_mongoosepush_does_not_replace_connections(make_server, phone, romeo, tmp_path):
     """A proxy in front of it allows a new connection one stream."""
     relay = MongoosePush(tmp_path)

@@ -215,11 +215,12 @@ def test_a_burst_for_one_account_delays_no_other(tmp_path, connect):
     s = with_webpush(service, unsafe_private_addresses=True, timeout="1m")
     try:
         romeo, slow, other = (connect(s.account(), server=s, presence="") for _ in range(3))
-        for c, path in (slow, "/slow"), (other, "/other"):
-            c.iq("set", "<enable xmlns='%s' jid='push.meerkat.test' node='n'>%s</enable>" % (
-                NS, Browser(service, path).form()))
+        for c, path, devices in (slow, "/slow", 10), (other, "/other", 1):
+            for k in range(devices):
+                c.iq("set", "<enable xmlns='%s' jid='push.meerkat.test' node='n%d'>%s</enable>" % (
+                    NS, k, Browser(service, path).form()))
             c.close()
-        for n in range(600):
+        for n in range(60):
             romeo.message(slow.bare, str(n))
         romeo.iq("get", "<ping xmlns='urn:xmpp:ping'/>")
         assert [service.take()[0] for _ in range(8)] == ["/slow"] * 8
@@ -229,6 +230,29 @@ def test_a_burst_for_one_account_delays_no_other(tmp_path, connect):
     finally:
         s.close()
         service.go_on.set()
+        service.close()
+
+
+@pytest.mark.simulated(only=True)
+def test_a_browser_gets_one_notification_at_a_time(tmp_path, connect):
+    """Otherwise an earlier count could arrive last."""
+    service = PushService(str(tmp_path / "certs"))
+    s = with_webpush(service, unsafe_private_addresses=True, timeout="1m")
+    try:
+        romeo, c = (connect(s.account(), server=s, presence="") for _ in range(2))
+        c.iq("set", "<enable xmlns='%s' jid='push.meerkat.test' node='n'>%s</enable>" % (
+            NS, Browser(service, "/slow").form()))
+        c.close()
+        for n in range(5):
+            romeo.message(c.bare, str(n))
+        service.take()
+        time.sleep(5)
+        assert service.got.empty()
+        service.go_on.set()
+        assert [service.take()[0] for _ in range(4)] == ["/slow"] * 4
+    finally:
+        service.go_on.set()
+        s.close()
         service.close()
 
 
