@@ -52,13 +52,13 @@ def read_only(s: Any, table: str = "archive_box") -> Any:
     return s.db.locked(s.schema, table + " IN SHARE MODE")
 
 
-def slow_down(s: Any, seconds: float) -> None:
+def slow_down(s: Any, seconds: float, table: str = "archive_box") -> None:
     s.db.psql(
         """CREATE FUNCTION slow() RETURNS trigger LANGUAGE plpgsql AS $$
         BEGIN PERFORM pg_sleep(%f * (SELECT count(*) FROM added)); RETURN NULL; END $$;
-        CREATE TRIGGER slow AFTER INSERT ON archive_box REFERENCING NEW TABLE AS added
+        CREATE TRIGGER slow AFTER INSERT ON %s REFERENCING NEW TABLE AS added
             FOR EACH STATEMENT EXECUTE FUNCTION slow()"""
-        % seconds,
+        % (seconds, table),
         schema=s.schema,
     )
 
@@ -292,15 +292,14 @@ def test_messages_for_a_held_recipient_count(site: Any, connect: Any, way: str, 
 @pytest.mark.simulated(only=True)
 @pytest.mark.parametrize("way", ["configure", "operator", "chat"])
 def test_requests_wait_for_the_copies_of_earlier_ones(site: Any, connect: Any, way: str) -> None:
-    """The queue of rows stays short here, because the copies take turns."""
+    """The queue of rows has room here, because the copies wait in the room's queue."""
     s = site(append_memory=16 * MEMORY)
     ann, group = App(s), Group("all@muclight." + s.domain)
     members = [s.account() for _ in range(100)]
     users = "".join("<user affiliation='member'>%s</user>" % m.jid for m in members)
-    owner = connect(ann.account, server=s)
+    owner = connect(ann.account, server=s, presence="")  # or else storing her own copy would hold her up
     assert group.set(owner, "create", "<occupants>%s</occupants>" % users) is None
-    owner.close()
-    slow_down(s, 0.01)
+    slow_down(s, 0.002, "offline_message")
 
     def change(k: int) -> int:
         fields = {"fields": "subject=%d" % k}
@@ -314,7 +313,7 @@ def test_requests_wait_for_the_copies_of_earlier_ones(site: Any, connect: Any, w
     assert next((status for status in map(change, range(120)) if status not in (200, 204)), None) == 503
     s.ctl("muc-light", "affiliation", group.jid, members[0].jid, "none")
     App(s).send(members[1], "quiet")
-    s.db.psql("DROP TRIGGER slow ON archive_box", schema=s.schema)
+    s.db.psql("DROP TRIGGER slow ON offline_message", schema=s.schema)
     eventually(lambda: change(200) in (200, 204))
 
 
