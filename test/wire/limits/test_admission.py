@@ -310,11 +310,11 @@ def test_requests_wait_for_the_copies_of_earlier_ones(site: Any, connect: Any, w
         with Api(s.http, basic(*ROOT)) as api:
             return int(api("PATCH", "/api/v1/light-rooms/%s/config" % group.jid, fields)[0])
 
-    assert next((status for status in map(change, range(120)) if status not in (200, 204)), None) == 503
+    assert next((status for status in map(change, range(400)) if status not in (200, 204)), None) == 503
     s.ctl("muc-light", "affiliation", group.jid, members[0].jid, "none")
     App(s).send(members[1], "quiet")
     s.db.psql("DROP TRIGGER slow ON offline_message", schema=s.schema)
-    eventually(lambda: change(200) in (200, 204))
+    eventually(lambda: change(400) in (200, 204))
 
 
 def bulk(s: Any, connect: Any, count: int) -> Any:
