@@ -44,6 +44,7 @@ EXTRA_DIST += cluster/settings/README.md
 include cluster/table/Makefile.inc
 libcluster_a_SOURCES += cluster/replica/backup.c cluster/replica/confirm.c cluster/replica/internal.h \
 	cluster/replica/primary.c cluster/replica/protocol.c cluster/replica/replica.h cluster/replica/set.c \
+	cluster/replica/tail.c cluster/replica/tail.h \
 	cluster/adapter/message_failover.c cluster/adapter/message_replicas.c cluster/adapter/replicas.h \
 	cluster/adapter/session_failover.c cluster/adapter/session_ids.c cluster/adapter/session_ids.h \
 	cluster/adapter/replayed.c cluster/adapter/session_replicas.c

@@ -18,6 +18,7 @@
 #include "cluster/channel/batching.h"
 #include "cluster/channel/channel.h"
 #include "cluster/node/proof.h"
+#include "cluster/replica/tail.h"
 #include "domain/domain.h"
 #include "store/journal.h"
 #include "store/journal_marks.h"
@@ -47,6 +48,7 @@ struct message {
 	uint8_t sent_stage;
 	bool is_copy, has_ended;
 	bool needs_drop;               /* it has ended, and no failover may replay it */
+	struct mk_tail tail;           /* what follows bytes in a copy          */
 	size_t n;
 	char bytes[];                  /* n bytes, and room for the stage       */
 };
@@ -82,8 +84,21 @@ static _Thread_local struct {
 
 static void unref(struct message *m)
 {
-	if (atomic_fetch_sub(&m->refs, 1) == 1)
-		mk_free(m);
+	if (atomic_fetch_sub(&m->refs, 1) != 1)
+		return;
+	mk_shared_unref(&m->tail.record);
+	mk_free(m);
+}
+
+/* The caller frees it. */
+static struct mk_buf whole_record(const struct message *m)
+{
+	struct mk_buf b = { 0 };
+
+	mk_buf_need(&b, m->n + m->tail.n + 1);
+	mk_buf_add(&b, m->bytes, m->n);
+	mk_tail_write(&b, m->tail);
+	return b;
 }
 
 /* ---- holding back acknowledgements ----------------------------------------------------- */
@@ -221,10 +236,17 @@ static void write_message(struct mk_inst *, struct mk_replica *r, void *message,
 	if (atomic_load(&m->blocked) != 0)
 		stage = m->sent_stage;
 	m->bytes[m->n] = (char)stage;
-	if (is_full)
+	if (is_full && m->tail.n != 0) {
+		struct mk_buf b = whole_record(m);
+
+		mk_buf_add(&b, &stage, 1);
+		mk_replicas_put(r, (struct mk_str){ b.p, b.n });
+		mk_buf_free(&b);
+	} else if (is_full) {
 		mk_replicas_put(r, (struct mk_str){ m->bytes, m->n + 1 });
-	else if (stage != m->sent_stage)
+	} else if (stage != m->sent_stage) {
 		mk_replicas_append(r, (struct mk_str){ m->bytes + m->n, 1 });
+	}
 	m->sent_stage = stage;
 }
 
@@ -468,14 +490,19 @@ void mk_adapter_message_journaled(struct mk_stanza *s, int64_t position)
 		return;
 	mk_buf_clear(b);
 	mk_message_replica_encode(b, s);
-	m = mk_alloc(sizeof *m + b->n + 1);
+	const bool is_copy = is_copy_for_member(s);
+	const struct mk_tail tail = is_copy ? mk_tail_of((struct mk_str){ b->p, b->n })
+		: (struct mk_tail){ 0 };
+
+	m = mk_alloc(sizeof *m + b->n - tail.n + 1);
 	atomic_init(&m->refs, 1);
 	atomic_init(&m->stage, mk_stanza_stage(s));
 	m->sent_stage = mk_stanza_stage(s);
 	m->position = position;
-	m->is_copy = is_copy_for_member(s);
-	m->n = b->n;
-	memcpy(m->bytes, b->p, b->n);
+	m->is_copy = is_copy;
+	m->tail = tail;
+	m->n = b->n - tail.n;
+	memcpy(m->bytes, b->p, m->n);
 	mk_buf_free(&own);
 	choose_owner(m);
 	atomic_store(&s->replica, m);
@@ -501,8 +528,12 @@ void mk_adapter_message_retired(void *replica)
 {
 	struct message *m = replica;
 
-	if (MK_UNLIKELY(mk_proof_doubts_host()) && !mk_journal_is_frozen())
-		mk_kept_records_add((struct mk_str){ m->bytes, m->n }, atomic_load(&m->stage));
+	if (MK_UNLIKELY(mk_proof_doubts_host()) && !mk_journal_is_frozen()) {
+		struct mk_buf b = whole_record(m);
+
+		mk_kept_records_add((struct mk_str){ b.p, b.n }, atomic_load(&m->stage));
+		mk_buf_free(&b);
+	}
 	block_change(m);
 	atomic_store(&m->is_retired, true);
 	notify_owner(m);

@@ -14,6 +14,7 @@
 #include "base/map.h"
 #include "base/metric.h"
 #include "cluster/channel/channel.h"
+#include "cluster/replica/tail.h"
 #include "route/nodes.h"
 #include "base/ban.h"
 
@@ -26,6 +27,8 @@ struct replica {
 	uint64_t generation, serial;   /* serial: of the puts to this store     */
 	void *state;                   /* if the set has apply                  */
 	struct mk_buf bytes;           /* otherwise                             */
+	struct mk_tail tail;           /* belongs into bytes, at tail_at        */
+	uint32_t tail_at;
 	size_t key_n;
 	char key[];
 };
@@ -128,6 +131,7 @@ static void free_replica(struct replica *r)
 	if (r->bytes.n != 0)           /* those of sessions hold resumption secrets */
 		explicit_bzero(r->bytes.p, r->bytes.n);
 	mk_buf_free(&r->bytes);
+	mk_shared_unref(&r->tail.record);
 	mk_jid_unref(&r->about);
 	mk_free(r);
 }
@@ -140,8 +144,29 @@ static void discard(struct replica *r)
 	free_replica(r);
 }
 
-static struct mk_replica_item item_of(const struct replica *r)
+/* Of a replica with a tail. The caller frees them. */
+static struct mk_buf whole_bytes(const struct replica *r)
 {
+	struct mk_buf b = { 0 };
+
+	mk_buf_need(&b, r->bytes.n + r->tail.n);
+	mk_buf_add(&b, r->bytes.p, r->tail_at);
+	mk_tail_write(&b, r->tail);
+	mk_buf_add(&b, r->bytes.p + r->tail_at, r->bytes.n - r->tail_at);
+	return b;
+}
+
+/* If r has a tail, it must be unlinked. */
+static struct mk_replica_item item_of(struct replica *r)
+{
+	if (r->tail.n != 0) {
+		const struct mk_buf whole = whole_bytes(r);
+
+		mk_buf_free(&r->bytes);
+		mk_shared_unref(&r->tail.record);
+		r->bytes = whole;
+		r->tail.n = 0;
+	}
 	return (struct mk_replica_item){ .about = r->about, .key = { r->key, r->key_n }, .node = r->peer,
 		.bytes = { r->bytes.p, r->bytes.n }, .state = r->state };
 }
@@ -229,6 +254,26 @@ static void add_bytes(struct replica *r, struct mk_str bytes)
 	}
 }
 
+/* Records of a journal have no address, and end with their stage. */
+static void put_bytes(struct replica *r, struct mk_str bytes)
+{
+	struct store *s = own_store();
+	const bool is_record = r->about == NULL && r->set->ops->apply == NULL && bytes.n != 0;
+	const struct mk_tail tail = mk_tail_of((struct mk_str){ bytes.p, is_record ? bytes.n - 1 : 0 });
+
+	if (tail.n == 0) {
+		add_bytes(r, bytes);
+		return;
+	}
+	pthread_mutex_lock(&s->lock);
+	r->tail = tail;
+	r->tail_at = (uint32_t)(bytes.n - 1 - tail.n);
+	mk_buf_need(&r->bytes, r->tail_at + 1);
+	mk_buf_add(&r->bytes, bytes.p, r->tail_at);
+	mk_buf_add(&r->bytes, bytes.p + bytes.n - 1, 1);
+	pthread_mutex_unlock(&s->lock);
+}
+
 void mk_backup_apply(const struct mk_replica_change *c)
 {
 	struct replica *r;
@@ -244,7 +289,7 @@ void mk_backup_apply(const struct mk_replica_change *c)
 	if (r != NULL && c->op != MK_REPLICA_APPEND)
 		discard(r);
 	if (c->op == MK_REPLICA_PUT)
-		add_bytes(add(c), c->bytes);
+		put_bytes(add(c), c->bytes);
 	else if (c->op == MK_REPLICA_APPEND && r != NULL)
 		add_bytes(r, c->bytes);
 	else if (c->op == MK_REPLICA_APPEND && c->set->ops->late != NULL)
@@ -299,6 +344,21 @@ bool mk_replicas_take(struct mk_replica_set *set, const struct mk_jid *about, st
 	return true;
 }
 
+static void visit(struct replica *r, void (*fn)(void *arg, const struct mk_jid *about, struct mk_buf *bytes),
+	void *arg)
+{
+	if (r->tail.n == 0) {
+		fn(arg, r->about, &r->bytes);
+		return;
+	}
+	struct mk_buf whole = whole_bytes(r);
+	const size_t n = whole.n;
+
+	fn(arg, r->about, &whole);
+	mk_buf_add(&r->bytes, whole.p + n, whole.n - n);
+	mk_buf_free(&whole);
+}
+
 void mk_replicas_each(struct mk_replica_set *set, int peer,
 	void (*fn)(void *arg, const struct mk_jid *about, struct mk_buf *bytes), void *arg)
 {
@@ -308,7 +368,7 @@ void mk_replicas_each(struct mk_replica_set *set, int peer,
 			struct replica *r = MK_CONTAINER(n, struct replica, node);
 
 			if (r->set == set && (peer < 0 || r->peer == peer) && !is_swept(&stores[k].sweep, r))
-				fn(arg, r->about, &r->bytes);
+				visit(r, fn, arg);
 		}
 		pthread_mutex_unlock(&stores[k].lock);
 	}
@@ -484,6 +544,7 @@ void mk_backup_worker_end(void)
 
 	store->has_ended = true;
 	mk_backup_discard_set(NULL);
+	mk_tails_worker_end();
 	MK_LIST_EACH(n, &store->failovers) {
 		struct share *s = MK_CONTAINER(n, struct share, node);
 

@@ -207,7 +207,9 @@ static struct room *next_room(void)
 static void take_turn(struct mk_wtimer *t)
 {
 	/* Recipients that are stuck must not stop a room for good. */
-	int64_t forced = mk_self->now - rooms.sent_at >= STALLED_USEC && !mk_append_full() ? SMALL_BYTES : 0;
+	const bool is_stalled = mk_self->now - rooms.sent_at >= STALLED_USEC;
+	int64_t forced = is_stalled && !mk_append_full() && mk_pace_of_all() != MK_SHORTAGE_MAX ? SMALL_BYTES
+												: 0;
 	struct room *r;
 
 	/* Its new home must not overtake it. */

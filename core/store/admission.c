@@ -305,9 +305,15 @@ bool mk_admit_input(uint64_t sender, size_t bytes, bool is_message)
 
 bool mk_admit_copy(uint64_t sender, size_t bytes)
 {
-	if ((mk_append_is_crowded() && !is_within_share(sender, bytes, true)) ||
+	/* Its rows may be those of another node. */
+	const uint32_t of_peers = mk_pace_until != 0 ? mk_pace_of_all() : 0;
+
+	if (of_peers == MK_SHORTAGE_MAX || (of_peers != 0 && !mk_pace_allows(sender)) ||
+		(mk_append_is_crowded() && !is_within_share(sender, bytes, true)) ||
 		!is_within(sender, 1, REQUEST_MESSAGES))
 		return false;
+	if (of_peers != 0)
+		mk_pace_charge(sender, bytes, REQUEST_MESSAGES);
 	mk_admission_charge(sender, bytes);
 	return true;
 }
