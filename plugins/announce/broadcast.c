@@ -216,6 +216,7 @@ static int64_t try_store(struct mk_store *st, const struct draft *d)
 	struct mk_rows rows = { 0 };
 	char node[MK_CLUSTER_NAME];
 	size_t kept = 0, running = 0;
+	bool makes_room = false;       /* one will be deleted when it is finished */
 
 	if (mk_query(st, &broadcast_table, &domain, &all, &rows) > MK_STORE_NOTFOUND)
 		return -MK_EAGAIN;
@@ -225,8 +226,9 @@ static int64_t try_store(struct mk_store *st, const struct draft *d)
 
 		kept += bytes;
 		running += v[B_STATE].as.i == RUNNING ? bytes : 0;
+		makes_room |= v[B_STATE].as.i == RUNNING && mk_str_eqz(mk_value_str(&v[B_NAME]), ALL);
 	}
-	if (running >= WAITING_BYTES && d->after == NULL)
+	if ((running >= WAITING_BYTES && d->after == NULL) || (rows.n == MOST && makes_room))
 		return -MK_EPERM;
 	if (rows.n == MOST || (kept >= KEPT_BYTES && d->after == NULL))
 		return -MK_ELIMIT;

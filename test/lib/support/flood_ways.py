@@ -51,7 +51,7 @@ class Sender:
 class Way:
     """plugin: the one that takes the message. sends: the descriptors' names that the row stands for."""
 
-    layout, largest = "one", 60000
+    layout, largest, most = "one", 60000, 1500
     reaches_group = True
     is_for_all = False                 # all accounts of the domain get it
     is_headline = False                # it is not kept for a recipient who can't take it
@@ -342,7 +342,8 @@ WAYS = {
                        kind=InRoom, as_user=True),
     "announce-all": announcement("announce all", "announcements/all"),
     "announce-online": announcement("announce online", "announcements/online", is_headline=True),
-    "announce-broadcast": announcement("announce broadcast", "broadcasts", {"name": "{label}"}),
+    "announce-broadcast": announcement("announce broadcast", "broadcasts", {"name": "{label}"},
+                                       most=900),  # a domain keeps 1,000 until they are removed
     "webhook": by_request("webhook", "", POST, POST, kind=Webhook, largest=40000),
     "client-api": by_request("client-api", "", ("/api/messages", {"to": "{to}", "body": "{text}"}),
                              ("/api/rooms/{room}/messages", {"body": "{text}"}), as_user=True),

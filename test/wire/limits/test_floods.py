@@ -153,7 +153,7 @@ def play(way, shortage, amount, *settings):
         sender.aim(amount is FLOODS["group"])
         site.reader.start(site.client)
         count, size = amount
-        flood = Flood(sender, count, min(size, way.largest))
+        flood = Flood(sender, min(count, way.most), min(size, way.largest))
         first = flood.send_one()
         assert happens(lambda: got[first], RECOVERY), (flood.failures, sender.bad_refusals, errors)
         site.until_written()
