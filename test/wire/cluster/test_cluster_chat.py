@@ -233,9 +233,11 @@ def test_the_text_of_a_light_message_is_not_replicated_for_each_member(nodes, co
     assert all(2 < n < len(members) / 2 for n in copies), copies
 
 
-@pytest.mark.parametrize("count", [2, 3])
-def test_each_member_gets_what_a_killed_node_had_not_delivered(sm, connect, count):
-    """MUC Light: the messages to all members have one id. One more member has acknowledged his."""
+@pytest.mark.parametrize("count, length", [(2, 1), (3, 1), (3, 5000)])
+def test_each_member_gets_what_a_killed_node_had_not_delivered(sm, connect, count, length):
+    """MUC Light: the messages to all members have one id. One more member has acknowledged his. The
+    replicas of a long message share its text."""
+    words = " ".join(map(str, range(length)))
     n = Nodes(3, {"host_types": {"people": {"plugins": {"muc-light": {}}}}}).start()
     try:
         n.agree()
@@ -247,17 +249,17 @@ def test_each_member_gets_what_a_killed_node_had_not_delivered(sm, connect, coun
             c.enable()
             c.answers = False
         owner.enable()
-        room.say(owner, "to all")
-        assert body(owner) == "to all"
+        room.say(owner, words)
+        assert body(owner) == words
         owner.h(at_least=1)
         owner.ack()
-        assert {body(c) for c in members} == {"to all"}
+        assert {body(c) for c in members} == {words}
         quick.ack()
         quick.h()
         until_copies(n[:2], count)
         n[2].kill()
         back = [connect(c.account, server=n[1], presence="") for c in slow]
-        assert {body(c) for c in back} == {"to all"}
+        assert {body(c) for c in back} == {words}
         n[2].start()
         until_sees(n[0], c="alive")
         n.agree()
