@@ -160,23 +160,31 @@ static int table_apply(struct mk_backend_conn *c, const struct mk_table *t, bool
 	return run_change(c, t, what) == SQLITE_OK && record_write(c, t) == SQLITE_OK ? 0 : failed(c, t, d);
 }
 
+static bool has_older_trigger(struct mk_backend_conn *c, const struct mk_table *t)
+{
+	sqlite3_stmt *s = NULL;
+	int rc = sqlite3_prepare_v2(c->h, "SELECT 1 FROM sqlite_master WHERE name = ? || '.fts_update' "
+		"AND NOT instr(sql, ?)", -1, &s, NULL);
+
+	if (rc == SQLITE_OK) {
+		stmt_bind(s, 1, (struct mk_value[]){ mk_textz(t->name), mk_textz(FTS5_IF_CHANGED) }, 2);
+		rc = sqlite3_step(s);
+	}
+	sqlite3_finalize(s);
+	return rc == SQLITE_ROW;
+}
+
 void schema_replace_triggers(struct mk_backend_conn *c, const struct mk_table *const *tables)
 {
 	for (; c->h != NULL && tables != NULL && *tables != NULL; tables++) {
-		if (!sql_measure(*tables).has_search)
+		if (!sql_measure(*tables).has_search || !has_older_trigger(c, *tables))
 			continue;
-		char *ask = sqlite3_mprintf("SELECT instr(sql, %Q) FROM sqlite_master "
-			"WHERE name = '%q.fts_update'", FTS5_IF_CHANGED, (*tables)->name);
-
-		if (ask != NULL && conn_ask(c, ask) == 0) {
-			sql_begin(&c->gen, &sqlite_dialect);
-			sql_add(&c->gen, "BEGIN IMMEDIATE; ");
-			fts5_replace_trigger(&c->gen, *tables);
-			sql_add(&c->gen, "; COMMIT");
-			if (run(c) != SQLITE_OK)
-				conn_exec(c, "ROLLBACK");
-		}
-		sqlite3_free(ask);
+		sql_begin(&c->gen, &sqlite_dialect);
+		sql_add(&c->gen, "BEGIN IMMEDIATE; ");
+		fts5_replace_trigger(&c->gen, *tables);
+		sql_add(&c->gen, "; COMMIT");
+		if (run(c) != SQLITE_OK)
+			conn_exec(c, "ROLLBACK");
 	}
 }
 
