@@ -164,6 +164,18 @@ def test_a_room_and_its_members(s, console):
         ADA: "owner", "bob@" + DOMAIN: "admin"}
 
 
+def test_a_room_is_made_temporary_only_after_a_question(s, console):
+    room = "hall@" + s.rooms
+    s.ctl("muc", "create", room, ADA)
+    console.visit("rooms/" + room)
+    console.submit("main", persistentroom=False)
+    console.says("with its history")
+    assert s.ctl_json("muc", "info", room)[0]["persistent"]
+    console.submit("dialog")
+    console.says("Create a room")
+    assert s.ctl("muc", "info", room, check=False).returncode != 0
+
+
 def test_announcements_and_reports(s, console, connect):
     c = connect(s.account(), server=s, presence="")
     c.iq("set", "<block xmlns='urn:xmpp:blocking'><item jid='pest@%s'><report xmlns='urn:xmpp:reporting:1' "

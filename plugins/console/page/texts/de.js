@@ -139,6 +139,8 @@ export default {
 	login_title: "Konsole",
 	look: "Nachsehen",
 	look_elsewhere: "Geht es trotzdem nicht, suche im Log nach der Netzadresse des Programms.",
+	make_temporary: "Raum befristen",
+	make_temporary_help: "{name} wird mit seinem Verlauf gelöscht, sobald er leer ist. Das lässt sich nicht rückgängig machen.",
 	meaning: "Bedeutung",
 	members: "Mitglieder",
 	memory: "Speicher",

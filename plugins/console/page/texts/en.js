@@ -139,6 +139,8 @@ export default {
 	login_title: "Console",
 	look: "Look",
 	look_elsewhere: "If it still fails, look in the log for the network address of its client.",
+	make_temporary: "Make the room temporary",
+	make_temporary_help: "{name} is removed with its history as soon as it is empty. There is no way back.",
 	meaning: "Meaning",
 	members: "Members",
 	memory: "Memory",

@@ -1,6 +1,6 @@
 // One room: its settings, members and occupants.
 
-import { button, el, form, row, t, table } from "../lib/parts.js";
+import { button, dialog, el, form, row, t, table } from "../lib/parts.js";
 import { ask, list, part } from "../lib/server.js";
 import { addressField, change, dialogButton, go, link, optional } from "../common.js";
 
@@ -60,13 +60,19 @@ export async function drawRoom(ctx, name) {
 		list(at + "/affiliations")]);
 	const config = new Map(settings.map((f) => [f.field.replace(PREFIX, ""), f]));
 	const save = (fields) => change(ctx, "PATCH", at + "/config", { fields });
+	// The room ends at once if it is empty, so its page may be gone.
+	const saveOrAsk = (fields) => fields.persistentroom !== false ? save(fields)
+		: dialog({ title: t("make_temporary"), text: t("make_temporary_help", { name }), kind: "danger", action: async () => {
+			await ask("PATCH", at + "/config", { fields });
+			go("rooms");
+		} });
 
 	return [name, members(affiliations, (args) => change(ctx, "PUT", at + "/affiliations", args)),
 		table(t("occupants"), [[t("nickname"), (o) => o.nick, "wide"],
 			[t("address"), (o) => o.jid && link("people", o.jid.split("/")[0]), "wide"], [t("role"), (o) => o.role],
 			["", (o) => button(t("kick"), () => change(ctx, "DELETE", at + "/occupants", { nick: o.nick }), "small"), "act"]],
 		occupants, t("nobody_there")),
-		el("h2", {}, t("page_settings")), commonSettings(config, save), otherSettings(config, save),
+		el("h2", {}, t("page_settings")), commonSettings(config, saveOrAsk), otherSettings(config, save),
 		row(dialogButton(t("destroy_room"), { text: t("remove_help", { name }), fields: [["reason", t("reason"), optional]],
 			kind: "danger", action: async (v) => {
 				await ask("DELETE", at, v);
