@@ -15,6 +15,7 @@
 
 #include "base/assert.h"
 #include "jid/jid.h"
+#include "store/batched.h"
 #include "base/ban.h"
 
 #define BUCKETS  4096u
@@ -198,6 +199,7 @@ void mk_account_forget(const struct mk_jid *u)
 {
 	unsigned b = bucket_of(u);
 
+	mk_batched_reads_forget();
 	pthread_mutex_lock(&lock[b % LOCKS].m);
 	lock[b % LOCKS].forgets++;
 	free_entries_of(u, false);
@@ -206,6 +208,7 @@ void mk_account_forget(const struct mk_jid *u)
 
 void mk_account_forget_all(void)
 {
+	mk_batched_reads_forget();
 	for (unsigned l = 0; l < LOCKS; l++) {
 		pthread_mutex_lock(&lock[l].m);
 		lock[l].forgets++;

@@ -5,6 +5,7 @@
 
 #include <pthread.h>
 
+#include "store/batched.h"
 #include "base/ban.h"
 
 struct entry {
@@ -108,6 +109,7 @@ void mk_record_cache_forget(const struct mk_name_hash *name)
 {
 	struct mk_map former = { 0 };
 
+	mk_batched_reads_forget();
 	pthread_mutex_lock(&cache.lock);
 	cache.version++;
 	if (name == NULL || cache.entries.count >= MK_RECORDS_MAX)

@@ -7,6 +7,7 @@
 #include "plugin/async.h"
 
 #include <meerkat/backoff.h>
+#include "store/batched.h"
 #include "base/ban.h"
 
 #define FIRST_MS    100
@@ -83,7 +84,8 @@ static void attempt_done(struct mk_inst *i, void *data)
 	mk_free(r);
 }
 
-void mk_job_retried(struct mk_inst *i, bool (*fn)(struct mk_inst *i, struct mk_store *st, void *data),
+void mk_job_batched(struct mk_inst *i, const struct mk_jid *account,
+	bool (*fn)(struct mk_inst *i, struct mk_store *st, void *data),
 	void (*done)(struct mk_inst *i, void *data), void *data)
 {
 	struct retry *r = mk_alloc(sizeof *r);
@@ -92,7 +94,16 @@ void mk_job_retried(struct mk_inst *i, bool (*fn)(struct mk_inst *i, struct mk_s
 	r->fn = fn;
 	r->done = done;
 	r->data = data;
-	mk_job(i, attempt_run, attempt_done, r);
+	if (account != NULL && mk_jid_local(account).n != 0)
+		mk_job_in_batch(i, (uintptr_t)fn, account, attempt_run, attempt_done, r);
+	else
+		mk_job(i, attempt_run, attempt_done, r);
+}
+
+void mk_job_retried(struct mk_inst *i, bool (*fn)(struct mk_inst *i, struct mk_store *st, void *data),
+	void (*done)(struct mk_inst *i, void *data), void *data)
+{
+	mk_job_batched(i, NULL, fn, done, data);
 }
 
 void mk_retries_hurry(struct mk_inst *i)

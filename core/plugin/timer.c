@@ -17,6 +17,7 @@
 #include "loop/cause.h"
 #include "plugin/orphan.h"
 #include "store/store.h"
+#include "store/batched.h"
 #include "base/ban.h"
 
 struct mk_timer {
@@ -173,10 +174,9 @@ static void own_done(struct mk_job *j)
 	mk_free(o);
 }
 
-/* pool NULL: the instance's. */
-static void own_submit(struct mk_inst *i, struct mk_pool *pool,
-	void (*fn)(struct mk_inst *, struct mk_store *, void *), void (*done)(struct mk_inst *, void *),
-	void *data, void (*submit)(struct mk_pool *, struct mk_job *))
+/* NULL: it does not run, and done follows. */
+static struct mk_job *own_new(struct mk_inst *i, void (*fn)(struct mk_inst *, struct mk_store *, void *),
+	void (*done)(struct mk_inst *, void *), void *data)
 {
 	struct own_job *o;
 
@@ -184,7 +184,7 @@ static void own_submit(struct mk_inst *i, struct mk_pool *pool,
 	if (!mk_inst_enter(i)) {
 		if (done != NULL)
 			mk_worker_ask(i, mk_self->index, done, data);
-		return;
+		return NULL;
 	}
 	o = mk_alloc(sizeof *o);
 	o->inst = i;
@@ -193,7 +193,28 @@ static void own_submit(struct mk_inst *i, struct mk_pool *pool,
 	o->data = data;
 	o->job.run = own_run;
 	o->job.done = own_done;
-	submit(pool != NULL ? pool : i->pool, &o->job);
+	return &o->job;
+}
+
+/* pool NULL: the instance's. */
+static void own_submit(struct mk_inst *i, struct mk_pool *pool,
+	void (*fn)(struct mk_inst *, struct mk_store *, void *), void (*done)(struct mk_inst *, void *),
+	void *data, void (*submit)(struct mk_pool *, struct mk_job *))
+{
+	struct mk_job *j = own_new(i, fn, done, data);
+
+	if (j != NULL)
+		submit(pool != NULL ? pool : i->pool, j);
+}
+
+void mk_job_in_batch(struct mk_inst *i, uintptr_t kind, const struct mk_jid *account,
+	void (*fn)(struct mk_inst *, struct mk_store *, void *), void (*done)(struct mk_inst *, void *),
+	void *data)
+{
+	struct mk_job *j = own_new(i, fn, done, data);
+
+	if (j != NULL)
+		mk_pool_submit_batched(i->pool, j, kind, account);
 }
 
 void mk_job(struct mk_inst *i, void (*fn)(struct mk_inst *, struct mk_store *, void *),

@@ -13,6 +13,7 @@
 #include "base/suspect.h"
 #include "loop/worker.h"
 #include "plugin/async.h"
+#include "store/batched.h"
 #include "store/store.h"
 #include "session/parcel.h"
 #include "session/trace.h"
@@ -180,13 +181,34 @@ static enum mk_verdict async_done(struct mk_inst *i, struct mk_ev_stanza *ev, vo
 	return c.done(i, ev, c.data);
 }
 
+/* The same for mk_ev_job_batched. */
+struct batched_call { mk_ev_work_fn *work; mk_ev_done_fn *done; void *data; };
+
+static void batched_work(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_store *st, void *data)
+{
+	const struct batched_call *c = data;
+
+	c->work(i, ev, st, c->data);
+}
+
+static enum mk_verdict batched_done(struct mk_inst *i, struct mk_ev_stanza *ev, void *data)
+{
+	struct batched_call c = *(struct batched_call *)data;
+
+	mk_free(data);
+	return c.done(i, ev, c.data);
+}
+
 static void submit(struct parked *p)
 {
+	p->job.is_urgent = p->entity != NULL;
 	if (p->e.done_fn == async_done) {
 		const struct async_call *c = p->e.data;
 		mk_async_run(p->inst, &p->job, c->start, c->data);
+	} else if (p->e.job_fn == (mk_any_fn *)batched_work) {
+		const struct batched_call *c = p->e.data;
+		mk_pool_submit_batched(p->inst->pool, &p->job, (uintptr_t)c->work, p->e.ev.to);
 	} else {
-		p->job.is_urgent = p->entity != NULL;
 		mk_pool_submit(p->inst->pool, &p->job);
 	}
 }
@@ -519,6 +541,17 @@ enum mk_verdict mk_ev_job_then(struct mk_ev_stanza *ev, mk_ev_work_fn *work,
 	e->done_fn = done;
 	e->data = data;
 	return MK_WAIT;
+}
+
+enum mk_verdict mk_ev_job_batched(struct mk_ev_stanza *ev, mk_ev_work_fn *work, mk_ev_done_fn *done,
+	void *data)
+{
+	if (ev->stanza->type != MK_TYPE_GROUPCHAT || ev->to == NULL || ev->to->local_n == 0)
+		return mk_ev_job_then(ev, work, done, data);
+	struct batched_call *c = mk_alloc(sizeof *c);
+
+	*c = (struct batched_call){ work, done, data };
+	return mk_ev_job_then(ev, batched_work, batched_done, c);
 }
 
 enum mk_verdict mk_ev_async(struct mk_ev_stanza *ev, mk_async_start_fn *start, mk_ev_done_fn *done,

@@ -26,6 +26,8 @@ libcore_a_SOURCES += core/store/generation.c core/store/generation.h core/store/
 	core/store/postponed.h
 pkginclude_HEADERS += core/include/meerkat/connection_limit.h
 pkginclude_HEADERS += core/include/meerkat/generation.h core/include/meerkat/outage.h
+libcore_a_SOURCES += core/store/batched.c core/store/batched.h core/store/batched_reads.c
+pkginclude_HEADERS += core/include/meerkat/batched.h
 libcore_a_SOURCES += core/store/page.c core/store/page.h
 libcore_a_SOURCES += core/store/cursor.c core/store/cursor.h core/store/scratch.c core/store/scratch.h
 pkginclude_HEADERS += core/include/meerkat/cursor.h core/include/meerkat/status.h

@@ -45,6 +45,7 @@
 #include "loop/budget.h"
 #include "loop/cause.h"
 #include "loop/job_wait.h"
+#include "store/batched.h"
 #include "base/ban.h"
 
 #define APPEND_BATCH   MK_CALL_ROWS_MAX
@@ -609,6 +610,7 @@ enum mk_store_status mk_append_wait(struct mk_store *st, const struct mk_table *
 		return MK_STORE_INVALID;
 	uint64_t inherited = atomic_load(&info->backend->append_inherited);
 	mk_reads_ahead_wait(st, mark > inherited ? mark : inherited);
+	mk_batched_reads_wait(info->backend, mark > inherited ? mark : inherited);
 	/* Deferred rows too: they name the tables of the old file, so no read would ask for them. */
 	enum mk_store_status s = backend_wait(info->backend, inherited, info->backend->deferred != NULL);
 	if (s == MK_STORE_OK)

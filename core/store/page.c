@@ -13,7 +13,13 @@
 
 static _Thread_local struct reading { const struct mk_arena *arena; struct mk_arena_meter meter; } reading;
 
-void mk_page_read_into(const struct mk_arena *a) { reading = (struct reading){ .arena = a }; }
+const struct mk_arena *mk_page_read_into(const struct mk_arena *a)
+{
+	const struct mk_arena *previous = reading.arena;
+
+	reading = (struct reading){ .arena = a };
+	return previous;
+}
 
 bool mk_page_is_full(const struct mk_arena *a)
 {

@@ -11,8 +11,9 @@
 
 #define MK_PAGE_FIRST 16
 
-/* Until the call with NULL, backends may end a page early once this arena is full (mk_page_is_full). */
-void mk_page_read_into(const struct mk_arena *a);
+/* Until the call with NULL, backends may end a page early once this arena is full (mk_page_is_full).
+ * Returns the arena of the previous call. */
+const struct mk_arena *mk_page_read_into(const struct mk_arena *a);
 /* The limit for the page that follows one with so many rows and bytes. */
 uint32_t mk_page_limit(uint32_t rows, size_t bytes);
 /* The same from the page itself. After one without rows, it is MK_PAGE_FIRST. */

@@ -5,6 +5,7 @@
  */
 #include "store/inner.h"
 
+#include "store/batched.h"
 #include "base/ban.h"
 
 #define TRIP_MAX  256                  /* reads of one round trip               */
@@ -112,23 +113,31 @@ static uint32_t key_columns(const struct mk_table_info *i, uint32_t op)
 	return op == MK_READ_GET ? i->keys : i->parts;
 }
 
+struct mk_range *mk_range_copy(struct mk_arena *a, const struct mk_table_info *i, const struct mk_range *r)
+{
+	struct mk_range *copy = mk_arena_alloc(a, sizeof *copy);
+
+	*copy = *r;
+	copy->after = mk_values_copy(a, r->after, i->keys - i->parts);
+	copy->before = mk_values_copy(a, r->before, i->keys - i->parts);
+	copy->equals = mk_values_copy(a, r->equals, i->columns);
+	return copy;
+}
+
 bool mk_read_ahead(struct mk_store *st, const struct mk_read *read)
 {
 	const struct mk_table_info *i = mk_table_find(read->table);
 	struct mk_reads_ahead *ahead = st->ahead;
-	struct mk_range *range;
+	struct mk_range range;
 	struct mk_read r;
 
 	if (i == NULL || !mk_backend_reads_many(i->backend->be) ||
 	    (ahead != NULL && (ahead->n == AHEAD_MAX || ahead->backend != i->backend)))
 		return false;
-	range = mk_arena_alloc(st->arena, sizeof *range);
-	if (mk_read_check(st, read, range) != MK_STORE_OK)
+	if (mk_read_check(st, read, &range) != MK_STORE_OK)
 		return false;
-	range->after = mk_values_copy(st->arena, range->after, i->keys - i->parts);
-	range->before = mk_values_copy(st->arena, range->before, i->keys - i->parts);
-	range->equals = mk_values_copy(st->arena, range->equals, i->columns);
-	r = (struct mk_read){ .op = read->op, .table = read->table, .range = range,
+	r = (struct mk_read){ .op = read->op, .table = read->table,
+		.range = mk_range_copy(st->arena, i, &range),
 		.key = mk_values_copy(st->arena, read->key, key_columns(i, read->op)) };
 	if (ahead == NULL) {
 		st->ahead = ahead = mk_arena_alloc(st->arena, sizeof *ahead);
@@ -149,7 +158,7 @@ static bool bounds_equal(const struct mk_value *a, const struct mk_value *b, uin
 	return a == NULL || b == NULL ? a == b : mk_values_equal(a, b, n);
 }
 
-static bool reads_equal(const struct mk_table_info *i, const struct mk_read *x, const struct mk_read *y)
+bool mk_reads_equal(const struct mk_table_info *i, const struct mk_read *x, const struct mk_read *y)
 {
 	const struct mk_range *a = x->range, *b = y->range;
 
@@ -181,7 +190,7 @@ bool mk_read_is_answered(struct mk_store *st, const struct mk_table_info *i, str
 	struct mk_reads_ahead *ahead = st->ahead;
 	uint32_t n = ahead != NULL ? ahead->n : 0, k = 0;
 
-	while (k < n && !reads_equal(i, &ahead->read[k], r))
+	while (k < n && !mk_reads_equal(i, &ahead->read[k], r))
 		k++;
 	if ((k == n || k >= ahead->done) && mk_login_read(st, i, r, status_out)) {
 		/* It need not be sent with the others any more. */

@@ -25,6 +25,7 @@
 #include "loop/cause.h"
 #include "loop/job_wait.h"
 #include "loop/pause.h"
+#include "store/batched.h"
 #include "store/domain_counts.h"
 #include "store/in_order.h"
 #include "store/lag.h"
@@ -835,8 +836,10 @@ static enum mk_store_status leave(struct mk_store *st, struct mk_store_backend *
 		b->be->conn_close(st->conn[b->index]);
 	if (b->conns != NULL || failed)
 		st->conn[b->index] = NULL;
-	if (op != MK_OP_GET && op != MK_OP_QUERY && op != MK_OP_COUNT)
+	const bool is_read = op == MK_OP_GET || op == MK_OP_QUERY || op == MK_OP_COUNT;
+	if (!is_read)
 		st->ahead = NULL;
+	mk_batched_reads_note_call(is_read);
 	return mk_usage_note(b, op, s);
 }
 
@@ -1039,7 +1042,7 @@ static bool is_answered(struct mk_store *st, const struct mk_table_info *i, stru
 
 	if (mk_in_order_answers(st, i, r) || (r->op == MK_READ_COUNT && mk_domain_counts_answer(st, r)))
 		return true;
-	return may_be_ahead && mk_read_is_answered(st, i, r, s);
+	return (may_be_ahead && mk_read_is_answered(st, i, r, s)) || mk_batched_read(st, i, r);
 }
 
 enum mk_store_status mk_get(struct mk_store *st, const struct mk_table *t,

@@ -11,6 +11,7 @@
 #include "loop/budget.h"
 #include "loop/cause.h"
 #include "loop/pause.h"
+#include "store/batched.h"
 #include "store/outage.h"
 #include "base/ban.h"
 
@@ -197,6 +198,51 @@ enum mk_store_status mk_delete(struct mk_store *st, const struct mk_table *t, co
 	if (s == MK_STORE_OK && (row.v != NULL || mk_table_duplicates(t) == MK_DUPLICATES_BACKDATE))
 		s = send_writes(st, i, &w, 1, &failed);
 	return s == MK_STORE_OK && row.v == NULL ? MK_STORE_NOTFOUND : s;
+}
+
+/* ---- the batches of several partitions ----------------------------------------------------- */
+
+static bool is_same_kind(const struct mk_write *a, const struct mk_write *b)
+{
+	return a->table == b->table && a->op == b->op && is_conditional(a) == is_conditional(b) &&
+		(a->op == MK_WRITE_DELETE || (a->expect == MK_NEW) == (b->expect == MK_NEW));
+}
+
+/* Writes of one kind become neighbours, so that a backend can make one statement of them. */
+static enum mk_store_status send_together(struct mk_store *st, const struct mk_later_batch *v, uint32_t n,
+	uint32_t rows)
+{
+	struct mk_write *rest = mk_arena_alloc(st->arena, 2 * (size_t)rows * sizeof *rest), *w = rest + rows;
+	uint32_t left = 0, failed = 0;
+
+	for (uint32_t k = 0; k < n; left += v[k++].n)
+		memcpy(rest + left, v[k].w, v[k].n * sizeof *rest);
+	for (uint32_t taken = 0; taken < rows; left = rows - taken) {
+		const struct mk_write first = rest[0];
+
+		for (uint32_t x = 0, kept = 0; x < left; x++) {
+			const struct mk_write next = rest[x];
+
+			*(is_same_kind(&first, &next) ? &w[taken++] : &rest[kept++]) = next;
+		}
+	}
+	return send_writes(st, mk_table_find(w->table), w, rows, &failed);
+}
+
+void mk_batches(struct mk_store *st, struct mk_later_batch *v, uint32_t n)
+{
+	const struct mk_store_backend *b = mk_table_find(v->w->table)->backend;
+	bool is_together = n > 1 && (b->caps & MK_CAP_TRANSACTIONS) && !(b->caps & MK_CAP_SERIAL_CONDITIONS);
+	uint32_t rows = 0;
+
+	for (uint32_t k = 0; is_together && k < n; rows += v[k++].n)
+		is_together = mk_table_find(v[k].w->table)->backend == b &&
+			prepare(st, v[k].w, v[k].n, true) == MK_STORE_OK;
+	const enum mk_store_status s = is_together ? send_together(st, v, n, rows) : MK_STORE_CONFLICT;
+
+	for (uint32_t k = 0; k < n; k++)
+		v[k].status = s == MK_STORE_CONFLICT || s == MK_STORE_INVALID
+			? mk_batch(st, v[k].w, v[k].n, NULL) : s;
 }
 
 /* ---- independent writes -------------------------------------------------------------------- */

@@ -1,0 +1,40 @@
+/*
+ * meerkat/batched.h - jobs that many members' copies of one message need at the same time
+ *
+ * The jobs that a worker starts in one turn, with the same function and for the same sender, run one after
+ * the other on one thread. When one of them reads its account's rows with mk_get, mk_query, mk_count_rows or
+ * a cursor, the same call reads those of the accounts that follow. That applies to tables whose first two
+ * columns are the domain and the local part.
+ *
+ * A job's reads keep their order, and see what it has written or awaited with mk_append_wait. They are made
+ * after the job was asked for, but maybe before its function runs. So take a mk_cache_ticket on the worker.
+ */
+#ifndef MK_BATCHED_H
+#define MK_BATCHED_H
+
+#include <meerkat/store.h>
+
+MK_BEGIN_DECLS
+
+/* mk_ev_job_then for the account of ev->to. Only the jobs of groupchat messages are batched. */
+MK_API enum mk_verdict mk_ev_job_batched(
+	struct mk_ev_stanza *ev, mk_ev_work_fn *work, mk_ev_done_fn *done, void *data);
+
+/* mk_job_retried, whose first attempt is batched unless account is NULL. */
+MK_API void mk_job_batched(struct mk_inst *i, const struct mk_jid *account,
+	bool (*fn)(struct mk_inst *i, struct mk_store *st, void *data),
+	void (*done)(struct mk_inst *i, void *data), void *data);
+
+/*
+ * mk_batch as the last storage call of a job, for writes to its account's rows in which no row occurs twice.
+ * They are copied, and may be made in any order, in one transaction with those of other batched jobs. `then`
+ * gets them with the status, on the job's thread and before its `done`, but maybe after the job's arena is
+ * freed.
+ */
+typedef void mk_written_fn(
+	struct mk_store *st, const struct mk_write *w, uint32_t n, enum mk_store_status s, void *arg);
+MK_API void mk_batch_later(
+	struct mk_store *st, const struct mk_write *w, uint32_t n, mk_written_fn *then, void *arg);
+
+MK_END_DECLS
+#endif
