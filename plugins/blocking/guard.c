@@ -8,6 +8,7 @@
 #include "blocking.h"
 #include "workarounds.h"
 
+#include <meerkat/batched.h>
 #include <meerkat/bounce.h>
 #include <meerkat/carry.h>
 #include <meerkat/compact.h>
@@ -114,7 +115,6 @@ static void load_work(struct mk_inst *i, struct mk_ev_stanza *, struct mk_store 
 {
 	struct load *l = data;
 
-	l->mark = memory_mark(i, l->account);
 	l->err = lists_read(i, st, l->account, &l->lists);
 }
 
@@ -156,7 +156,7 @@ static enum mk_verdict load_done(struct mk_inst *i, struct mk_ev_stanza *ev, voi
 	return v;
 }
 
-static enum mk_verdict load_then(struct mk_ev_stanza *ev, const struct mk_jid *account,
+static enum mk_verdict load_then(struct mk_inst *i, struct mk_ev_stanza *ev, const struct mk_jid *account,
 	enum mk_verdict (*then)(struct mk_inst *i, struct mk_ev_stanza *ev, const struct lists *l))
 {
 	struct load *l = mk_alloc(sizeof *l);
@@ -164,7 +164,9 @@ static enum mk_verdict load_then(struct mk_ev_stanza *ev, const struct mk_jid *a
 	l->account = mk_jid_to_bare(account);
 	l->err = -MK_ECLOSED;
 	l->then = then;
-	return mk_ev_job_then(ev, load_work, load_done, l);
+	l->mark = memory_mark(i, account);
+	return account == ev->to ? mk_ev_job_batched(ev, load_work, load_done, l)
+		: mk_ev_job_then(ev, load_work, load_done, l);
 }
 
 /* ---- for the user -------------------------------------------------------------------------------- */
@@ -311,7 +313,7 @@ static enum mk_verdict on_deliver(struct mk_inst *i, struct mk_ev_stanza *ev)
 		return MK_NEXT;
 	if (is_own(ev->to, ev->from))
 		return is_known ? judge_own(i, ev, l) : MK_NEXT;
-	return is_known ? judge_in(i, ev, l) : load_then(ev, ev->to, judge_in);
+	return is_known ? judge_in(i, ev, l) : load_then(i, ev, ev->to, judge_in);
 }
 
 /* Clients trust a push from any sender, so only the server may send one (S-07). */
@@ -405,7 +407,7 @@ static enum mk_verdict on_sent(struct mk_inst *i, struct mk_ev_stanza *ev)
 
 	if ((is_known && l == NULL) || (ev->match != MK_M_PRESENCE && is_own(ev->from, ev->to)))
 		return MK_NEXT;
-	return is_known ? judge_sent(i, ev, l) : load_then(ev, ev->from, judge_sent);
+	return is_known ? judge_sent(i, ev, l) : load_then(i, ev, ev->from, judge_sent);
 }
 
 /* ---- for other plugins ----------------------------------------------------------------------------- */

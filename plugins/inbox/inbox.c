@@ -11,7 +11,7 @@
 #include "workarounds.h"
 
 #include <meerkat/address_state.h>
-#include <meerkat/async.h>
+#include <meerkat/batched.h>
 #include <meerkat/compatibility.h>
 #include <meerkat/content.h>
 #include <meerkat/removal.h>
@@ -312,7 +312,7 @@ static void note(struct mk_inst *i, const struct news *n, bool is_known)
 	merge_hold(s->account);
 	/* If the job is given up: rather one too much than one too few. */
 	s->is_there = true;
-	mk_job_retried(i, exists_job, exists_done, s);
+	mk_job_batched(i, batch_account(s->account, s->stanza), exists_job, exists_done, s);
 }
 
 /* Of a chat room (XEP-0045), which sends notices to its members. False: not for the inbox. */

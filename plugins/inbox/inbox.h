@@ -34,6 +34,12 @@ struct inbox_conf {
 
 enum inbox_metric { NEWS, QUERIES, REFUSED, REMOVED, EXPIRED, OVER_QUOTA };
 
+/* For mk_job_batched: only the members of a room get a message all at once. */
+static inline const struct mk_jid *batch_account(const struct mk_jid *account, const struct mk_stanza *s)
+{
+	return mk_stanza_type(s) == MK_TYPE_GROUPCHAT ? account : NULL;
+}
+
 bool list_has(const struct mk_conf_list *l, const char *word);
 
 /* ---- news.c: deltas, the unmerged changes of an inbox --------------------------- */

@@ -12,6 +12,7 @@
  * for retractions.
  */
 #include <meerkat/address_state.h>
+#include <meerkat/batched.h>
 #include <meerkat/check.h>
 #include <meerkat/compact.h>
 #include <meerkat/content.h>
@@ -347,7 +348,9 @@ static enum mk_verdict on_message(struct mk_inst *i, struct mk_ev_stanza *ev, bo
 	/* The sender of a replayed message may have been removed since. */
 	w->exists = p != NULL || (is_in && !mk_ev_is_replay(ev)) ||
 		(ev->entity != NULL && mk_entity_sessions(ev->entity) != NULL);
-	return mk_ev_job_then(ev, look_up, looked_up, w);
+	/* A retraction reads and writes more, at places that differ among the members. */
+	return is_in || retracts(i, ev) ? mk_ev_job_then(ev, look_up, looked_up, w)
+		: mk_ev_job_batched(ev, look_up, looked_up, w);
 }
 
 static enum mk_verdict on_in(struct mk_inst *i, struct mk_ev_stanza *ev)
@@ -521,6 +524,11 @@ static int64_t svc_retention(struct mk_inst *i)
 
 static bool svc_retracts(struct mk_inst *i) { return ((const struct mam_conf *)mk_inst_conf(i))->retraction; }
 
+static bool svc_keeps_groupchat(struct mk_inst *i)
+{
+	return ((const struct mam_conf *)mk_inst_conf(i))->groupchat;
+}
+
 static bool svc_has_quota(struct mk_inst *i)
 {
 	return mk_conf_configured(i, "quota") != 0 || mk_conf_configured(i, "quota_messages") != 0;
@@ -555,7 +563,8 @@ static int start(struct mk_inst *i)
 		.append_again = svc_append_again, .wait_inline = svc_wait_inline, .find = svc_find,
 		.wants_no_id = wants_no_id, .prefs = svc_prefs, .load_prefs = svc_load_prefs,
 		.retracts = svc_retracts, .has_quota = svc_has_quota,
-		.configured_retention = svc_configured_retention, .following = svc_following };
+		.configured_retention = svc_configured_retention, .following = svc_following,
+		.keeps_groupchat = svc_keeps_groupchat };
 	struct mam *m = mk_alloc(sizeof *m);
 	int r;
 

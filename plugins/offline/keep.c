@@ -15,6 +15,7 @@
 #include <meerkat/rights.h>
 #include <meerkat/append.h>
 #include <meerkat/async.h>
+#include <meerkat/batched.h>
 #include <meerkat/compact.h>
 #include <meerkat/placement.h>
 #include <meerkat/reconcile.h>
@@ -494,7 +495,7 @@ static enum mk_verdict keep(struct mk_inst *i, struct mk_ev_stanza *ev, bool is_
 	q->is_behind = is_behind;
 	q->epoch = atomic_load(&epoch);
 	q->mark = keep_mark(ev->to);
-	return mk_ev_job_then(ev, look, looked, q);
+	return mk_ev_job_batched(ev, look, looked, q);
 }
 
 enum mk_verdict keep_behind(struct mk_inst *i, struct mk_ev_stanza *ev)

@@ -9,6 +9,7 @@
  * again when its number is old or reaches the limit. Its number may be too high, because it does not see
  * deliveries.
  */
+#include <meerkat/batched.h>
 #include <meerkat/compact.h>
 #include <meerkat/cursor.h>
 #include <meerkat/quota.h>
@@ -199,12 +200,16 @@ static __attribute__((noinline)) enum mk_verdict check_room(struct mk_inst *i, s
 {
 	const struct offline_conf *c = mk_inst_conf(i);
 	struct mk_inst *archive;
+	const struct mk_archive_svc *svc;
 	struct place *p;
 	int64_t *count;
 
 	/* A message that comes again may be waiting already. */
 	if (!is_for_later(ev->stanza) || mk_ev_is_redelivery(ev) || mk_ev_is_replay(ev) ||
-	    mk_stanza_class(ev->stanza) == MK_MESSAGE_PAYLOAD || archive_of(i, &archive) == NULL)
+	    mk_stanza_class(ev->stanza) == MK_MESSAGE_PAYLOAD || (svc = archive_of(i, &archive)) == NULL)
+		return MK_NEXT;
+	if (mk_stanza_type(ev->stanza) == MK_TYPE_GROUPCHAT && svc->keeps_groupchat != NULL &&
+	    !svc->keeps_groupchat(archive))
 		return MK_NEXT;
 	p = place_of(ev->to);
 	if (p->account == mk_jid_hash(ev->to) && p->until > mk_now_usec() &&
@@ -213,7 +218,7 @@ static __attribute__((noinline)) enum mk_verdict check_room(struct mk_inst *i, s
 		return admit(ev, p);
 	count = mk_alloc(sizeof *count);
 	*count = -1;
-	return mk_ev_job_then(ev, count_work, count_done, count);
+	return mk_ev_job_batched(ev, count_work, count_done, count);
 }
 
 static enum mk_verdict on_message(struct mk_inst *i, struct mk_ev_stanza *ev)

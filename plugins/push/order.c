@@ -3,7 +3,7 @@
  */
 #include "order.h"
 
-#include <meerkat/async.h>
+#include <meerkat/batched.h>
 #include <meerkat/map.h>
 
 /* Beyond these, the oldest turn that waits in the newcomer's queue loses its place. */
@@ -157,7 +157,7 @@ static void job_done(struct mk_inst *i, void *job)
 	turn_await(&((struct job *)job)->turn, i, job_end, job);
 }
 
-void job_in_order(struct mk_inst *i, const char *key,
+void job_in_order(struct mk_inst *i, const char *key, const struct mk_jid *account,
 	bool (*fn)(struct mk_inst *i, struct mk_store *st, void *data),
 	void (*done)(struct mk_inst *i, void *data), void *data)
 {
@@ -166,5 +166,5 @@ void job_in_order(struct mk_inst *i, const char *key,
 	*j = (struct job){ .fn = fn, .done = done, .data = data };
 	if (key != NULL)
 		turn_take(&j->turn, key);
-	mk_job_retried(i, job_run, job_done, j);
+	mk_job_batched(i, account, job_run, job_done, j);
 }

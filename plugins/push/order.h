@@ -28,9 +28,9 @@ bool turn_has_followers(const struct turn *t);
 /* Lets the next one go. t may be without a place. */
 void turn_end(struct turn *t);
 
-/* mk_job_retried, but done waits for that of the earlier jobs with this key. With key NULL, it waits for
+/* mk_job_batched, but done waits for that of the earlier jobs with this key. With key NULL, it waits for
  * none. */
-void job_in_order(struct mk_inst *i, const char *key,
+void job_in_order(struct mk_inst *i, const char *key, const struct mk_jid *account,
 	bool (*fn)(struct mk_inst *i, struct mk_store *st, void *data),
 	void (*done)(struct mk_inst *i, void *data), void *data);
 

@@ -457,5 +457,5 @@ void batch_send(struct mk_inst *i, struct batch *b)
 	if (b->is_wanted)
 		batch_end(i, b);
 	else
-		job_in_order(i, turn_key(b->v[0].sent->user, "muting"), batch_check, batch_end, b);
+		job_in_order(i, turn_key(b->v[0].sent->user, "muting"), NULL, batch_check, batch_end, b);
 }

@@ -192,6 +192,8 @@ struct mk_archive_svc {
 	int (*following)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *owner,
 		const struct mk_archive_range *r, void (*fn)(void *arg, const struct mk_archive_entry *entry),
 		void *arg);
+	/* Any thread: whether an account's archive also gets the messages of rooms. NULL: it may. */
+	bool (*keeps_groupchat)(struct mk_inst *i);
 };
 #define MK_NS_ARCHIVED "urn:meerkat:muc:archived"
 
