@@ -44,7 +44,8 @@ int mk_quarantine_delete(struct mk_store *st, const struct mk_deletion *d, uint6
 
 	if (d->reason == MK_DELETE_ERASED)
 		return mk_quarantine_erase(st, d->owner);
-	if (d->owner != NULL) {
+	/* A room's retraction covers the copies for all its members. */
+	if (d->owner != NULL && (d->retraction == NULL || !mk_deletion_is_of_room(d))) {
 		equals[MK_QUARANTINE_RECIPIENT] = mk_text(mk_jid_bare(d->owner));
 		c.equals = equals;
 	}

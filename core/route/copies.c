@@ -4,6 +4,7 @@
 #include <meerkat/claim.h>
 #include <meerkat/copies.h>
 #include <meerkat/full.h>
+#include <meerkat/region.h>
 #include <meerkat/svc/archive.h>
 #include <stdlib.h>
 
@@ -298,21 +299,33 @@ static enum mk_store_status retract(struct mk_store *st, const struct mk_retract
 	return err == 0 ? MK_STORE_OK : MK_STORE_RETRY;
 }
 
-static bool find_retracting(struct mk_inst *, const void *fns, void *is_found)
+static bool add_reasons(struct mk_inst *, const void *fns, void *reasons)
 {
-	const struct mk_copy_holder *h = fns;
-
-	*(bool *)is_found |= (h->reasons & (MK_DELETE_RETRACTED | MK_DELETE_RETRACTED_ABSENT)) != 0;
+	*(uint32_t *)reasons |= ((const struct mk_copy_holder *)fns)->reasons;
 	return true;
+}
+
+/* A group in the account's own domain has a retraction of its own, which covers the quarantine. */
+static bool is_from_own_group(const struct mk_retraction *r)
+{
+	struct mk_jid *from = NULL;
+	const bool is = mk_streq(mk_elem_attr(r->message, "type"), "groupchat") &&
+		mk_jid_parse(mk_strz(mk_elem_attr(r->message, "from")), &from) == 0 &&
+		mk_claim_writes_to_accounts(from) && !mk_region_is_remote(from) &&
+		mk_str_eq(mk_claim_domain(from), mk_jid_domain(r->owner));
+
+	mk_jid_unref(&from);
+	return is;
 }
 
 void mk_copies_retract(const struct mk_ev_stanza *ev, const struct mk_retraction *r)
 {
-	bool has_holder = false;
+	uint32_t reasons = 0;
 
-	/* Otherwise nobody would call mk_copies_catch_up. */
-	mk_service_each(NULL, mk_owner_domain(r->owner), HOLDER, 1, find_retracting, &has_holder);
-	if (has_holder)
+	/* Without a holder, nobody would call mk_copies_catch_up. */
+	mk_service_each(NULL, mk_owner_domain(r->owner), HOLDER, 1, add_reasons, &reasons);
+	if ((reasons & MK_DELETE_RETRACTED) ||
+	    ((reasons & MK_DELETE_RETRACTED_ABSENT) && !is_from_own_group(r)))
 		mk_retraction_postpone(ev, r, MK_IN_OTHER_COPIES);
 }
 

@@ -7,6 +7,7 @@
 #include "inbox.h"
 
 #include <meerkat/async.h>
+#include <meerkat/batched.h>
 #include <meerkat/move.h>
 #include <meerkat/region.h>
 
@@ -55,6 +56,7 @@ struct look {
 	struct mk_str with;
 	struct entry *left;
 	uint32_t left_n;
+	struct merge later;            /* account NULL: the job writes by itself */
 	bool has_failed;
 };
 
@@ -66,7 +68,8 @@ static void look_job(struct mk_inst *, struct mk_store *st, void *data)
 	enum mk_store_status s = l->cause != NULL ? MK_STORE_OK : entry_find(st, l->account, l->with, &e);
 
 	if (s == MK_STORE_OK && (l->cause != NULL || mk_str_eqz(e.box, "archive")))
-		s = settle(st, l->account, NULL, NULL, &left, &n);
+		s = l->later.account != NULL ? settle_later(st, &l->later, &left, &n)
+			: settle(st, l->account, NULL, NULL, &left, &n);
 	l->has_failed = s != MK_STORE_OK && s != MK_STORE_NOTFOUND;
 	l->left = mk_arena_alloc(l->arena, n * sizeof *left + 1);
 	for (uint32_t k = 0; k < n; k++) {
@@ -116,6 +119,19 @@ static bool settle_job(struct mk_inst *i, struct mk_store *st, void *data)
 	return !l->has_failed;
 }
 
+static void settled_in_batch(struct mk_inst *i, void *data)
+{
+	struct look *l = data;
+
+	if (l->later.status == MK_STORE_OK) {
+		looked(i, l);
+		return;
+	}
+	l->later = (struct merge){ 0 };
+	l->left_n = 0;
+	mk_job_retried(i, settle_job, looked, l);
+}
+
 void settle_and_tell(struct mk_inst *i, const struct mk_jid *account, struct mk_stanza *cause)
 {
 	struct look *l = mk_alloc(sizeof *l);
@@ -123,7 +139,8 @@ void settle_and_tell(struct mk_inst *i, const struct mk_jid *account, struct mk_
 	l->account = mk_jid_to_bare(account);
 	l->cause = mk_stanza_ref(cause);
 	l->arena = mk_arena_new();
-	mk_job_retried(i, settle_job, looked, l);
+	l->later.account = batch_account(l->account, cause);
+	mk_job_batched(i, l->later.account, settle_job, settled_in_batch, l);
 }
 
 /* ---- requests ---------------------------------------------------------------------------- */

@@ -8,6 +8,7 @@
  * nodes they are on, one must retry.
  */
 #include <meerkat/append.h>
+#include <meerkat/batched.h>
 #include <meerkat/cursor.h>
 #include <meerkat/update.h>
 
@@ -253,17 +254,19 @@ static void fulfil(struct mk_arena *a, struct talk *t, const struct wish *w)
 		e->muted = w->muted;
 }
 
-/* Writes atomically. CONFLICT: another job has changed the inbox first. */
-static enum mk_store_status write_all(struct work *w, const struct mk_rows *news,
-	const struct mk_row *owner)
+/* One batch, in the job's arena. The deltas are its last rows. */
+static struct mk_write *writes_of(const struct work *w, const struct mk_rows *news,
+	const struct mk_row *owner, uint32_t *n_out)
 {
 	struct mk_arena *a = mk_store_arena(w->st);
 	struct mk_value (*row)[COLUMNS] = mk_arena_alloc(a, (2 * w->n + 1) * sizeof *row);
 	struct mk_write *x = mk_arena_alloc(a, (2 * w->n + news->n + 1) * sizeof *x);
-	struct mk_value mine[] = { mk_text(mk_jid_domain(w->account)),
-		mk_text(mk_jid_local(w->account)), mk_int(mk_wall_ms()) };
-	uint32_t n = 0, m = 0;
+	struct mk_value *mine = row[0];
+	uint32_t n = 0, m = 1;
 
+	mine[0] = mk_text(mk_jid_domain(w->account));
+	mine[1] = mk_text(mk_jid_local(w->account));
+	mine[2] = mk_int(mk_wall_ms());
 	x[n++] = (struct mk_write){ MK_WRITE_PUT, &inbox_owner, mine,
 		owner->v != NULL ? owner->version : MK_NEW };
 	for (uint32_t k = 0; k < w->n; k++) {
@@ -282,26 +285,59 @@ static enum mk_store_status write_all(struct work *w, const struct mk_rows *news
 	}
 	for (uint32_t k = 0; k < news->n; k++)
 		x[n++] = (struct mk_write){ MK_WRITE_DELETE, &inbox_news, news->row[k].v, MK_ANY };
+	*n_out = n;
+	return x;
+}
+
+/* Writes atomically. CONFLICT: another job has changed the inbox first. */
+static enum mk_store_status write_all(const struct work *w, const struct mk_row *owner)
+{
+	uint32_t n;
+	const struct mk_write *x = writes_of(w, &(struct mk_rows){ 0 }, owner, &n);
+
 	return mk_batch(w->st, x, n, NULL);
 }
 
-/* An erasure empties one table after the other, so it misses what write_all() moves between them meanwhile.
- * oldest: the id of the first delta. */
-static enum mk_store_status drop_erased(const struct work *w, int64_t oldest)
+/* An erasure empties one table after the other, so it misses what the batch x has moved between them
+ * meanwhile. */
+static enum mk_store_status drop_erased(struct mk_store *st, const struct mk_jid *account,
+	const struct mk_write *x, uint32_t n)
 {
-	int64_t until = mk_tombstone_erased_since(w->st, w->account, oldest);
+	uint32_t first_delta = n;
+
+	while (x[first_delta - 1].table == &inbox_news)
+		first_delta--;
+	const int64_t until = first_delta != n
+		? mk_tombstone_erased_since(st, account, x[first_delta].row[NEWS_ID].as.i) : 0;
 	enum mk_store_status s = until < 0 ? MK_STORE_RETRY : MK_STORE_OK;
-	struct mk_value row[COLUMNS];
 
-	for (uint32_t k = 0; until > 0 && s <= MK_STORE_NOTFOUND && k < w->n; k++) {
-		const struct entry *e = &w->talks[k].is;
-
-		if (is_there(e) && e->id <= until) {
-			row_write(w->account, e, row);
-			s = mk_delete(w->st, table_of(e), row);
-		}
-	}
+	for (uint32_t k = 1; until > 0 && s <= MK_STORE_NOTFOUND && k < first_delta; k++)
+		if (x[k].op == MK_WRITE_PUT && x[k].row[ID].as.i <= until)
+			s = mk_delete(st, x[k].table, x[k].row);
 	return s == MK_STORE_NOTFOUND ? MK_STORE_OK : s;
+}
+
+static void merge_written(struct mk_store *st, const struct mk_write *x, uint32_t n, enum mk_store_status s,
+	void *arg)
+{
+	struct merge *m = arg;
+
+	m->status = s == MK_STORE_OK ? drop_erased(st, m->account, x, n) : s;
+}
+
+/* later: as for settle_later, or NULL. */
+static enum mk_store_status write_merge(const struct work *w, const struct mk_rows *news,
+	const struct mk_row *owner, struct merge *later)
+{
+	struct merge now = { w->account, MK_STORE_OK };
+	uint32_t n;
+	const struct mk_write *x = writes_of(w, news, owner, &n);
+
+	if (later != NULL)
+		mk_batch_later(w->st, x, n, merge_written, later);
+	else
+		merge_written(w->st, x, n, mk_batch(w->st, x, n, NULL), &now);
+	return now.status;
 }
 
 /* Adds those that left the archive to *left. */
@@ -322,7 +358,8 @@ static void tell_left(const struct work *w, struct entry **left, uint32_t *left_
 
 /* Merges one page of deltas and, after the last page, applies the requested change. */
 static enum mk_store_status settle_page(struct mk_store *st, const struct mk_jid *account,
-	const struct wish *wish, struct entry *out, struct entry **left, uint32_t *left_n, bool *more)
+	const struct wish *wish, struct entry *out, struct entry **left, uint32_t *left_n, bool *more,
+	struct merge *later)
 {
 	struct mk_value partition[] = { mk_text(mk_jid_domain(account)), mk_text(mk_jid_local(account)) };
 	struct mk_range r = { .size = sizeof r, .limit = PAGE };
@@ -364,16 +401,14 @@ static enum mk_store_status settle_page(struct mk_store *st, const struct mk_jid
 		}
 	}
 	if (s == MK_STORE_OK && (news.n != 0 || (t != NULL && !is_missing)))
-		s = write_all(&w, &news, &owner);
-	if (s == MK_STORE_OK && news.n != 0)
-		s = drop_erased(&w, news.row[0].v[NEWS_ID].as.i);
+		s = write_merge(&w, &news, &owner, news.more ? NULL : later);
 	if (s == MK_STORE_OK)
 		tell_left(&w, left, left_n);
 	return s == MK_STORE_OK && is_missing ? MK_STORE_NOTFOUND : s;
 }
 
-enum mk_store_status settle(struct mk_store *st, const struct mk_jid *account,
-	const struct wish *w, struct entry *out, struct entry **left, uint32_t *left_n)
+static enum mk_store_status settle_pages(struct mk_store *st, const struct mk_jid *account,
+	const struct wish *w, struct entry *out, struct entry **left, uint32_t *left_n, struct merge *later)
 {
 	enum mk_store_status s = mk_append_wait(st, &inbox_news, news_mark(account));
 	bool more = true;
@@ -384,12 +419,23 @@ enum mk_store_status settle(struct mk_store *st, const struct mk_jid *account,
 		MK_UPDATE(&inbox_owner, mk_jid_bare(account), MK_STR_NONE, s == MK_STORE_CONFLICT) {
 			if (w == NULL && left == NULL) {
 				MK_SCRATCH(st);
-				s = settle_page(st, account, NULL, NULL, NULL, NULL, &more);
+				s = settle_page(st, account, NULL, NULL, NULL, NULL, &more, later);
 			} else {
-				s = settle_page(st, account, w, out, left, left_n, &more);
+				s = settle_page(st, account, w, out, left, left_n, &more, later);
 			}
 		}
 	return s;
+}
+
+enum mk_store_status settle(struct mk_store *st, const struct mk_jid *account,
+	const struct wish *w, struct entry *out, struct entry **left, uint32_t *left_n)
+{
+	return settle_pages(st, account, w, out, left, left_n, NULL);
+}
+
+enum mk_store_status settle_later(struct mk_store *st, struct merge *m, struct entry **left, uint32_t *left_n)
+{
+	return settle_pages(st, m->account, NULL, NULL, left, left_n, m);
 }
 
 enum mk_store_status entries_import(struct mk_store *st, const struct mk_jid *account,
@@ -415,7 +461,7 @@ enum mk_store_status entries_import(struct mk_store *st, const struct mk_jid *ac
 			t->is_changed = true;
 		}
 	}
-	return s == MK_STORE_OK ? write_all(&w, &(struct mk_rows){ 0 }, &owner) : s;
+	return s == MK_STORE_OK ? write_all(&w, &owner) : s;
 }
 
 static enum mk_store_status forget_once(struct mk_store *st, const struct mk_jid *account,
@@ -439,7 +485,7 @@ static enum mk_store_status forget_once(struct mk_store *st, const struct mk_jid
 		}
 	}
 	if (s == MK_STORE_OK && changed != 0 && !d->is_dry_run)
-		s = write_all(&w, &(struct mk_rows){ 0 }, &owner);
+		s = write_all(&w, &owner);
 	if (s == MK_STORE_OK)
 		*count += changed;
 	return s;

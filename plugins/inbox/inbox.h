@@ -127,6 +127,10 @@ struct wish {
  */
 enum mk_store_status settle(struct mk_store *st, const struct mk_jid *account,
 	const struct wish *w, struct entry *out, struct entry **left, uint32_t *left_n);
+/* The same as the end of a batched job. It leaves the last write to mk_batch_later, which sets m->status. */
+struct merge { const struct mk_jid *account; enum mk_store_status status; };
+enum mk_store_status settle_later(struct mk_store *st, struct merge *m, struct entry **left,
+	uint32_t *left_n);
 
 struct range {
 	int64_t after, before;         /* exclusive; INT64_MIN, INT64_MAX: open */

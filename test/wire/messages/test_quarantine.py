@@ -12,9 +12,11 @@ import mk
 from mk.backends import until
 from mk.blocking import block
 from mk.client import TIMEOUT
+from mk.light import Light
 from mk.muc import Room
 from mk.nodes import Nodes, until_sees
 from mk.sm import SmClient
+from support.tombstones import retracts, say
 
 FRAGILE = {"server": {"plugin_dirs": [os.path.join(mk.server.BUILD, d) for d in ("modules", "modules-test")]},
            "host_types": {"people": {"plugins": {"fragile": {}}}}}
@@ -86,6 +88,22 @@ def test_only_the_guilty_message_is_quarantined(s, connect, place, crashes):
     s.command("quarantine retry", id=row["id"])
     assert bodies(b, 1) == [place]
     assert quarantined(s) == []
+
+
+@mk.without("events", why="with it, each member's copy of the retraction looks into the quarantine, too")
+def test_a_retraction_in_a_group_reaches_the_copy_for_a_member(s, connect):
+    s.start().ctl("plugin", "stop", "fragile")
+    ann, b = s.account(), sm_client(s, s.account())
+    a = connect(ann, server=s, presence="")
+    room = Light(s, s.account, connect).room(a, b)
+    named = say(a, room.jid, "deliver")
+    assert bodies(b, 1) == ["deliver"]
+    a.close()
+    s.kill()
+    b.kill()
+    start_after(s, 2)
+    say(connect(ann, server=s, presence=""), room.jid, "undo", retracts(named))
+    until(lambda: not quarantined(s), TIMEOUT)
 
 
 def saved_files(s):
