@@ -16,6 +16,7 @@
 #include "route/retractions.h"
 #include "session/erased.h"
 #include "store/cursor.h"
+#include "store/inner.h"
 #include "base/ban.h"
 
 #define HOLDER "copy-holder"
@@ -141,6 +142,57 @@ static int each_page_of(struct mk_store *st, const struct mk_deletion *d, const 
 	return mk_store_code(c.status);
 }
 
+/* Calls fn for each account's rows in a page of a scan. */
+static int each_account_in(struct mk_store *st, const struct mk_deletion *d, const struct mk_rows *page,
+	page_fn *fn, uint64_t *n)
+{
+	int result = 0;
+
+	for (uint32_t first = 0, end = 0; first < page->n; first = end) {
+		struct mk_rows own = { .row = &page->row[first] };
+
+		for (; end < page->n && mk_values_equal(own.row->v, page->row[end].v, 2); end++)
+			own.n += page->row[end].v[2].as.i <= d->until;
+		mk_store_job_end(st);
+		if (own.n != 0 && fn(st, d, &own, n) < 0)
+			result = -MK_EAGAIN;
+	}
+	return result;
+}
+
+/* Any account may have been a member of a room. Most have few rows, so a page holds those of many. */
+static int each_page_of_all(struct mk_store *st, const struct mk_deletion *d, const struct mk_table *t,
+	page_fn *fn, uint64_t *n)
+{
+	struct mk_cursor c = { .table = t };
+	struct mk_arena *a = mk_arena_new();
+	bool skips = true;
+	int result = 0;
+
+	while (skips && c.status == MK_STORE_OK) {
+		skips = false;
+		MK_EACH_PAGE(page, st, &c) {
+			const struct mk_value *last = page->row[page->n - 1].v;
+			const struct mk_value end[] = { last[0], last[1], mk_int(INT64_MAX) };
+
+			if (each_account_in(st, d, page, fn, n) < 0)
+				result = -MK_EAGAIN;
+			/* One account fills the page, and its further rows are too new. */
+			skips = page->more && last[2].as.i > d->until &&
+				mk_values_equal(page->row->v, last, 2);
+			if (skips) {
+				mk_arena_reset(a);
+				c.after = mk_values_copy(a, end, 3);
+				break;
+			}
+		}
+		if (skips && mk_is_cancelled())
+			c.status = MK_STORE_RETRY;
+	}
+	mk_arena_free(&a);
+	return result < 0 ? result : mk_store_code(c.status);
+}
+
 int mk_deletion_each_page(struct mk_store *st, const struct mk_deletion *d, const struct mk_table *t,
 	page_fn *fn, uint64_t *n)
 {
@@ -152,9 +204,10 @@ int mk_deletion_each_page(struct mk_store *st, const struct mk_deletion *d, cons
 	if (d->owner != NULL && !mk_deletion_is_of_room(d))
 		return each_page_of(st, d, t, (struct mk_value[]){ mk_text(mk_jid_domain(d->owner)),
 			mk_text(mk_jid_local(d->owner)) }, fn, n);
+	if (d->owner != NULL)
+		return each_page_of_all(st, d, t, fn, n);
 	MK_EACH_ROW(oldest, st, &accounts)
-		if (oldest->v[2].as.i <= d->until &&
-		    (d->owner != NULL || has_expired_in(d, mk_value_str(&oldest->v[0]))) &&
+		if (oldest->v[2].as.i <= d->until && has_expired_in(d, mk_value_str(&oldest->v[0])) &&
 		    each_page_of(st, d, t, oldest->v, fn, n) < 0)
 			result = -MK_EAGAIN;
 	return result < 0 ? result : mk_store_code(accounts.status);

@@ -8,10 +8,13 @@
 static int is_covered(struct mk_store *st, const struct mk_deletion *d, const struct mk_value *row)
 {
 	struct mk_stored_copy c = { .domain = mk_value_str(&row[0]), .uid = row[COL_UID].as.i };
+	const struct mk_str text = mk_value_str(&row[COL_STANZA]);
 	struct mk_elem *message;
 
-	if (d->reason == MK_DELETE_PURGED &&
-	    mk_elem_read(mk_store_arena(st), mk_value_str(&row[COL_STANZA]), &message) == 0) {
+	/* The purge of a room meets everybody's messages, and most need no parsing. */
+	if (mk_deletion_is_of_room(d) && memmem(text.p, text.n, "groupchat", strlen("groupchat")) == NULL)
+		return 0;
+	if (d->reason == MK_DELETE_PURGED && mk_elem_read(mk_store_arena(st), text, &message) == 0) {
 		c.peer = mk_strz(mk_elem_attr(message, "from"));
 		c.is_groupchat = mk_streq(mk_elem_attr(message, "type"), "groupchat");
 		/* A room's own notices tell the user of his membership. */
