@@ -1,7 +1,7 @@
 pgsql_sources = storage/pgsql/conn.c storage/pgsql/ops.c storage/pgsql/parts.c storage/pgsql/pgsql.c \
 	storage/pgsql/pgsql.h storage/pgsql/places.c storage/pgsql/schema.c \
 	storage/sql/months.c storage/sql/months.h storage/sql/call.c storage/sql/call.h \
-	storage/pgsql/health.c storage/pgsql/union.c $(remote_audit) \
+	storage/pgsql/health.c storage/pgsql/union.c storage/pgsql/owners.c $(remote_audit) \
 	storage/sql/sql.c storage/sql/sql.h storage/sql/ops.h storage/sql/trips.c storage/sql/trips.h $(sql_server) \
 	storage/pgsql/filter_index.c storage/pgsql/generation.c storage/sql/primary.c storage/sql/primary.h
 

@@ -64,6 +64,19 @@ void params_arrays(struct mk_backend_conn *c, struct params *p, const struct mk_
 	}
 }
 
+void params_versions(struct mk_backend_conn *c, struct params *p, const struct mk_write *w, uint32_t n)
+{
+	struct mk_buf *array = &c->own->column[p->n];
+
+	array_begin(array, MK_INT, n);
+	for (uint32_t i = 0; i < n; i++) {
+		struct mk_value version = mk_int(has_condition(&w[i]) ? (int64_t)w[i].expect : mk_uid());
+
+		array_add(array, &version);
+	}
+	params_bytes(p, array);
+}
+
 /* ---- reading --------------------------------------------------------------------- */
 
 struct many { struct reading x; struct mk_row *out; };
@@ -104,6 +117,8 @@ enum mk_store_status op_read_many(struct mk_backend_conn *c, struct mk_read *rea
 		return trip_refused(c);
 	if (union_suits(reads, n))
 		return union_read(c, reads, n, a);
+	if (owners_read_suits(reads, n))
+		return owners_read(c, reads, n, a);
 	/* Preparing is a round trip of its own, so it comes before the first statement is sent. */
 	for (uint32_t k = 0; k < n; k++) {
 		call_read(&q, &reads[k]);
@@ -167,6 +182,18 @@ static enum mk_store_status end_open(struct mk_backend_conn *c, const char *how,
 	return trip_end(c, end, NULL, NULL);
 }
 
+enum mk_store_status end_judged(struct mk_backend_conn *c, enum mk_store_status s)
+{
+	if (c->lost)
+		return s;
+	const bool again = c->again;
+	enum mk_store_status e = s == MK_STORE_OK ? end_open(c, "COMMIT", END_COMMITS)
+		: end_open(c, "ROLLBACK", END_READS);
+
+	c->again = c->again || again;
+	return e != MK_STORE_OK ? e : s;
+}
+
 static enum mk_store_status write_once(struct mk_backend_conn *c, const struct mk_write *w,
 	uint32_t n, uint32_t *failed_out)
 {
@@ -175,6 +202,10 @@ static enum mk_store_status write_once(struct mk_backend_conn *c, const struct m
 
 	if (!trip_begin(c, TRIP_WRITE, 1))
 		return trip_refused(c);
+	if (n > 1 && owners_write_suits(w, n)) {
+		*failed_out = 0;
+		return owners_write(c, w, n);
+	}
 	for (uint32_t i = 0; i < n; i++) {
 		if (stmt_of(c, &w[i]) == NULL)
 			return trip_refused(c);
@@ -189,21 +220,14 @@ static enum mk_store_status write_once(struct mk_backend_conn *c, const struct m
 	enum mk_store_status s = trip_end(c, judged ? END_OPEN : END_WRITES, write_look, &x);
 	if (s == MK_STORE_CONFLICT)
 		*failed_out = c->failed - x.before;
-	if (judged && !c->lost) {
-		bool again = c->again;
-		bool keep = s == MK_STORE_OK && x.failed == n;
-		enum mk_store_status e = keep ? end_open(c, "COMMIT", END_COMMITS)
-		                              : end_open(c, "ROLLBACK", END_READS);
-		c->again = c->again || again;
-		if (keep || e != MK_STORE_OK)
-			s = e;
+	if (s == MK_STORE_OK && x.failed < n) {
+		*failed_out = x.failed;
+		s = MK_STORE_CONFLICT;
 	}
+	if (judged)
+		s = end_judged(c, s);
 	if (s != MK_STORE_OK)
 		return s;
-	if (x.failed < n) {
-		*failed_out = x.failed;
-		return MK_STORE_CONFLICT;
-	}
 	return n == 1 && x.is_missing ? MK_STORE_NOTFOUND : MK_STORE_OK;
 }
 

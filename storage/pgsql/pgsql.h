@@ -136,6 +136,20 @@ bool parts_missed(struct mk_backend_conn *c, enum mk_store_status s, const struc
 /* Fills c->column[k] with n values, each row's column k, as parameters of p. */
 void params_arrays(struct mk_backend_conn *c, struct params *p, const struct mk_table *t,
 	uint32_t columns, const struct mk_value *const *rows, uint32_t n);
+/* After the columns of n puts, one more array: the versions that they expect, or else new ones. */
+void params_versions(struct mk_backend_conn *c, struct params *p, const struct mk_write *w, uint32_t n);
+/* Ends the transaction that a trip has left open with the status s: commits if that is OK. */
+enum mk_store_status end_judged(struct mk_backend_conn *c, enum mk_store_status s);
+
+/* ---- owners.c -------------------------------------------------------------- */
+
+/* Whether these reads differ only in their partitions. owners_read then runs them, after trip_begin. */
+bool owners_read_suits(const struct mk_read *reads, uint32_t n);
+enum mk_store_status owners_read(struct mk_backend_conn *c, struct mk_read *reads, uint32_t n,
+	struct mk_arena *a);
+/* The same for writes to several partitions. A conflict does not tell which of them has failed. */
+bool owners_write_suits(const struct mk_write *w, uint32_t n);
+enum mk_store_status owners_write(struct mk_backend_conn *c, const struct mk_write *w, uint32_t n);
 
 /* ---- union.c --------------------------------------------------------------- */
 

@@ -504,11 +504,9 @@ void sql_append(struct sql_gen *g, const struct mk_table *t, bool is_new)
 		sql_add(g, g->d->append_tail);
 }
 
-/* INSERT ... ON CONFLICT (key) DO UPDATE SET */
-static void insert_or_update(struct sql_gen *g, const struct mk_table *t,
-	const struct sql_shape *s)
+/* ON CONFLICT (key) DO UPDATE SET */
+static void or_update(struct sql_gen *g, const struct mk_table *t, const struct sql_shape *s)
 {
-	insert(g, t, s);
 	if (g->d->is_mysql) {
 		sql_add(g, " ON DUPLICATE KEY UPDATE ");
 		return;
@@ -553,18 +551,61 @@ static void next_version(struct sql_gen *g, const struct mk_table *t, const stru
 	sql_add(g, ", 1, 9223372036854775807)");
 }
 
-void sql_upsert(struct sql_gen *g, const struct mk_table *t)
+/* The assignments that take all values of the row `excluded`. */
+static void take_excluded(struct sql_gen *g, const struct mk_table *t, const struct sql_shape *s)
 {
-	struct sql_shape s = sql_measure(t);
-
-	insert_or_update(g, t, &s);
-	for (uint32_t i = s.keys; i < s.columns; i++) {
+	for (uint32_t i = s->keys; i < s->columns; i++) {
 		sql_name(g, t->columns[i].name, NULL);
 		sql_add(g, " = ");
 		excluded(g, t->columns[i].name);
 		sql_add(g, ", ");
 	}
-	next_version(g, t, &s);
+	next_version(g, t, s);
+}
+
+void sql_upsert(struct sql_gen *g, const struct mk_table *t)
+{
+	struct sql_shape s = sql_measure(t);
+
+	insert(g, t, &s);
+	or_update(g, t, &s);
+	take_excluded(g, t, &s);
+}
+
+/* sql_stmt with bits other than 0: an upsert, update or deletion of many different rows. It takes arrays:
+ * those of sql_append, or of the key for a deletion. */
+static void write_arrays(struct sql_gen *g, const struct mk_table *t, enum sql_stmt kind)
+{
+	struct sql_shape s = sql_measure(t);
+	const bool updates = kind == STMT_UPDATE;
+
+	if (kind == STMT_UPSERT) {
+		insert_arrays(g, t, &s);
+		or_update(g, t, &s);
+		take_excluded(g, t, &s);
+		return;
+	}
+	sql_add(g, updates ? "UPDATE " : "DELETE FROM ");
+	sql_name(g, t->name, NULL);
+	if (updates) {
+		sql_add(g, " SET ");
+		take_excluded(g, t, &s);
+	}
+	sql_add(g, updates ? " FROM " : " USING ");
+	arrays(g, t, updates ? s.columns + 1 : s.keys, s.columns, true);
+	sql_add(g, " AS excluded (");
+	names(g, t, 0, updates ? s.columns : s.keys);
+	sql_add(g, updates ? ", _version)" : ")");
+	for (uint32_t i = 0; i < s.keys + updates; i++) {
+		const char *name = i < s.keys ? t->columns[i].name : "_version";
+
+		sql_add(g, i == 0 ? " WHERE " : " AND ");
+		sql_name(g, t->name, NULL);
+		sql_add(g, ".");
+		sql_name(g, name, NULL);
+		sql_add(g, " = ");
+		excluded(g, name);
+	}
 }
 
 void sql_sum(struct sql_gen *g, const struct mk_table *t, uint32_t column)
@@ -572,7 +613,8 @@ void sql_sum(struct sql_gen *g, const struct mk_table *t, uint32_t column)
 	struct sql_shape s = sql_measure(t);
 	const char *name = t->columns[column].name;
 
-	insert_or_update(g, t, &s);
+	insert(g, t, &s);
+	or_update(g, t, &s);
 	sql_name(g, name, NULL);
 	sql_add(g, " = COALESCE(");
 	sql_name(g, t->name, NULL);
@@ -1117,6 +1159,10 @@ void sql_tell(const struct mk_inst *inst, const struct mk_table *t, int64_t vers
 void sql_stmt(struct sql_gen *g, const struct mk_table *t, enum sql_stmt kind, uint32_t bits,
 	uint32_t columns)
 {
+	if (bits != 0 && (kind == STMT_UPSERT || kind == STMT_UPDATE || kind == STMT_DELETE)) {
+		write_arrays(g, t, kind);
+		return;
+	}
 	switch (kind) {
 	case STMT_GET:
 		sql_get(g, t);
