@@ -59,8 +59,8 @@ void mk_batch_later(struct mk_store *st, const struct mk_write *w, uint32_t n, m
 		const struct mk_table_info *i = mk_table_find(w[k].table);
 
 		copy[k] = w[k];
-		copy[k].row = mk_values_copy(
-			waiting->arena, w[k].row, w[k].op == MK_WRITE_PUT ? i->columns : i->keys);
+		copy[k].row = mk_values_copy(waiting->arena, w[k].row,
+			w[k].op == MK_WRITE_PUT ? i->columns : i->keys);
 	}
 	waiting->v[waiting->n++] = (struct mk_later_batch){ .w = copy, .n = n, .then = then, .arg = arg };
 	waiting->rows += n;

@@ -17,7 +17,8 @@ struct mk_store_backend;
 struct mk_table_info;
 
 /* mk_pool_submit for a job with a done, on a pool of struct mk_store. Only jobs of one `kind` are batched. */
-void mk_pool_submit_batched(struct mk_pool *p, struct mk_job *j, uintptr_t kind, const struct mk_jid *account);
+void mk_pool_submit_batched(struct mk_pool *p, struct mk_job *j, uintptr_t kind,
+	const struct mk_jid *account);
 /* plugin/timer.c: the same for mk_job. */
 void mk_job_in_batch(struct mk_inst *i, uintptr_t kind, const struct mk_jid *account,
 	void (*fn)(struct mk_inst *, struct mk_store *, void *), void (*done)(struct mk_inst *, void *),

@@ -90,7 +90,8 @@ static enum mk_store_status get_all(struct mk_store *st, struct shared_read *s, 
 	struct mk_arena *const own = st->arena;
 
 	st->arena = s->arena;
-	const enum mk_store_status status = mk_store_get_stored(st, s->info, s->info->backend, keys, s->n, rows);
+	const enum mk_store_status status = mk_store_get_stored(st, s->info, s->info->backend, keys, s->n,
+		rows);
 	st->arena = own;
 	for (uint32_t k = 0; k < s->n; k++)
 		s->reads[k].rows = (struct mk_rows){ .row = &rows[k], .n = rows[k].v != NULL };
@@ -119,7 +120,8 @@ static bool share(struct mk_store *st, const struct mk_table_info *i, const stru
 	enum mk_store_status status = mk_append_wait_partitions(st, i, keys, n);
 
 	if (status == MK_STORE_OK)
-		status = r->op == MK_READ_GET ? get_all(st, &s, keys) : mk_reads_send(st, i->backend, s.reads, n, a);
+		status = r->op == MK_READ_GET ? get_all(st, &s, keys)
+					      : mk_reads_send(st, i->backend, s.reads, n, a);
 	mk_page_read_into(of_cursor);
 	sharing->has_failed = status != MK_STORE_OK;
 	if (sharing->has_failed)

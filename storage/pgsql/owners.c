@@ -99,8 +99,8 @@ static void read_results(void *results, unsigned, struct answer *a)
 	}
 }
 
-enum mk_store_status owners_read(
-	struct mk_backend_conn *c, struct mk_read *reads, uint32_t n, struct mk_arena *a)
+enum mk_store_status owners_read(struct mk_backend_conn *c, struct mk_read *reads, uint32_t n,
+	struct mk_arena *a)
 {
 	const struct mk_value **partitions = mk_arena_alloc(a, n * sizeof *partitions);
 	const uint32_t parts = sql_measure(reads->table).parts;

@@ -17,8 +17,8 @@
 MK_BEGIN_DECLS
 
 /* mk_ev_job_then for the account of ev->to. Only the jobs of groupchat messages are batched. */
-MK_API enum mk_verdict mk_ev_job_batched(
-	struct mk_ev_stanza *ev, mk_ev_work_fn *work, mk_ev_done_fn *done, void *data);
+MK_API enum mk_verdict mk_ev_job_batched(struct mk_ev_stanza *ev, mk_ev_work_fn *work, mk_ev_done_fn *done,
+	void *data);
 
 /* mk_job_retried, whose first attempt is batched unless account is NULL. */
 MK_API void mk_job_batched(struct mk_inst *i, const struct mk_jid *account,
@@ -31,10 +31,10 @@ MK_API void mk_job_batched(struct mk_inst *i, const struct mk_jid *account,
  * gets them with the status, on the job's thread and before its `done`, but maybe after the job's arena is
  * freed.
  */
-typedef void mk_written_fn(
-	struct mk_store *st, const struct mk_write *w, uint32_t n, enum mk_store_status s, void *arg);
-MK_API void mk_batch_later(
-	struct mk_store *st, const struct mk_write *w, uint32_t n, mk_written_fn *then, void *arg);
+typedef void mk_written_fn(struct mk_store *st, const struct mk_write *w, uint32_t n, enum mk_store_status s,
+	void *arg);
+MK_API void mk_batch_later(struct mk_store *st, const struct mk_write *w, uint32_t n, mk_written_fn *then,
+	void *arg);
 
 MK_END_DECLS
 #endif
