@@ -472,8 +472,7 @@ static int wait_in_archive(struct mk_inst *i, const struct mk_ev_stanza *ev)
 static enum mk_verdict keep(struct mk_inst *i, struct mk_ev_stanza *ev, bool is_behind)
 {
 	struct known_one *o = known_find(ev->to);
-	bool may_wait = limit_may_wait_in_archive(ev);
-	int r = may_wait ? wait_in_archive(i, ev) : -MK_ENOENT;
+	int r = limit_may_wait_in_archive(ev) ? wait_in_archive(i, ev) : -MK_ENOENT;
 	struct question *q;
 
 	if (r == 0) {
@@ -490,7 +489,7 @@ static enum mk_verdict keep(struct mk_inst *i, struct mk_ev_stanza *ev, bool is_
 	}
 	q = mk_alloc(sizeof *q);
 	q->bytes = bytes;
-	q->may_wait = may_wait;
+	q->may_wait = r != -MK_ENOENT;
 	q->share = share;
 	q->is_behind = is_behind;
 	q->epoch = atomic_load(&epoch);

@@ -7,7 +7,7 @@ import time
 import pytest
 
 import mk
-from mk import inbox
+from mk import inbox, sim
 from mk.backends import metric
 from mk.blocking import block
 from mk.light import Light
@@ -79,7 +79,7 @@ def test_a_message_after_a_pause(team):
     blocker, removed = team.members[100], team.members[101]
     with contextlib.closing(team.connect(blocker, server=team.s)) as c:
         block(c, team.room.jid)
-    team.s.command("account remove", jid=removed.jid)
+    team.s.command("account unregister", jid=removed.jid)
     time.sleep(70)
     assert team.cost(lambda: team.say("hello")) < MEMBERS / 2
     assert [team.has(m, "hello") for m in team.members[99:103]] == [True, False, False, True]
@@ -142,7 +142,8 @@ def test_a_purge_passes_a_long_queue_of_newer_messages(make_server, connect):
     team = Team(make_server({"storage": {"default": "sqlite"}}), connect, members=3)
     team.say("secret")
     team.anna.close()
-    time.sleep(86400 + 3600)
+    sim.skip(86400 + 3600)
+    time.sleep(15)
     team.anna = connect(team.anna.account, server=team.s, presence="")
     for k in range(40):
         team.say("new%d" % k)
