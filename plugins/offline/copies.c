@@ -12,7 +12,8 @@ static int is_covered(struct mk_store *st, const struct mk_deletion *d, const st
 	struct mk_elem *message;
 
 	/* The purge of a room meets everybody's messages, and most need no parsing. */
-	if (mk_deletion_is_of_room(d) && memmem(text.p, text.n, "groupchat", strlen("groupchat")) == NULL)
+	if (mk_deletion_is_of_room(d) && text.n != 0 &&
+	    memmem(text.p, text.n, "groupchat", strlen("groupchat")) == NULL)
 		return 0;
 	if (d->reason == MK_DELETE_PURGED && mk_elem_read(mk_store_arena(st), text, &message) == 0) {
 		c.peer = mk_strz(mk_elem_attr(message, "from"));
