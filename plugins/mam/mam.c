@@ -313,7 +313,7 @@ static enum mk_verdict retract_and_go_on(struct mk_inst *i, struct mk_ev_stanza 
 		return MK_NEXT;
 	struct pending *w = mk_alloc(sizeof *w);
 	w->is_in = is_in;
-	return mk_ev_job_then(ev, retract_work, retract_done, w);
+	return (is_in ? mk_ev_job_then : mk_ev_job_batched)(ev, retract_work, retract_done, w);
 }
 
 /* At the home of whose archive it is. */
@@ -348,9 +348,7 @@ static enum mk_verdict on_message(struct mk_inst *i, struct mk_ev_stanza *ev, bo
 	/* The sender of a replayed message may have been removed since. */
 	w->exists = p != NULL || (is_in && !mk_ev_is_replay(ev)) ||
 		(ev->entity != NULL && mk_entity_sessions(ev->entity) != NULL);
-	/* A retraction reads and writes more, at places that differ among the members. */
-	return is_in || retracts(i, ev) ? mk_ev_job_then(ev, look_up, looked_up, w)
-		: mk_ev_job_batched(ev, look_up, looked_up, w);
+	return (is_in ? mk_ev_job_then : mk_ev_job_batched)(ev, look_up, looked_up, w);
 }
 
 static enum mk_verdict on_in(struct mk_inst *i, struct mk_ev_stanza *ev)
