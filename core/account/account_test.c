@@ -12,6 +12,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 #include <cmocka.h>
+#include "store/batched.h"
 #include "account/activity.h"
 #include "account/credential.h"
 #include "account/missing_keys.h"
@@ -197,6 +198,7 @@ void mk_cursor_close(void *item) { (void)item; }
 struct mk_store *mk_scratch_open(struct mk_store *st) { return st; }
 void mk_scratch_close(struct mk_store **st) { (void)st; }
 _Thread_local struct mk_cancel mk_cancel;
+void mk_batched_reads_forget(void) {}
 enum mk_store_status mk_delete_range(struct mk_store *st, const struct mk_table *t,
 	const struct mk_value *partition, const struct mk_range *r, uint64_t *count_out)
 {
