@@ -8,7 +8,6 @@
 #include "store/batched.h"
 
 #include "base/suspect.h"
-#include "jid/jid.h"
 #include "loop/cause.h"
 #include "store/inner.h"
 #include "base/ban.h"
@@ -153,7 +152,7 @@ static struct batch **find(const struct mk_pool *p, uintptr_t kind)
 static bool takes(const struct batch *b, const struct mk_jid *account)
 {
 	for (uint32_t k = 0; k < b->n; k++)
-		if (b->accounts[k]->bare_hash == account->bare_hash)
+		if (mk_jid_bare_eq(b->accounts[k], account))
 			return false;
 	return b->n < MK_BATCH_JOBS;
 }
