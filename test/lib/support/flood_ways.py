@@ -333,7 +333,8 @@ WAYS = {
     "node": Way(Stream, layout="nodes"),
     "region": Way(Stream, "region", layout="regions"),
     "chat-send": command("chat", "chat send", CHAT, WORDS, True, as_user=True),
-    "chat-edit": command("chat", "chat edit", CHAT + "/{id}", WORDS, True, as_user=True, kind=Corrections),
+    "chat-edit": command("chat", "chat edit", CHAT + "/{id}", WORDS, True, as_user=True, kind=Corrections,
+                         most=900),  # its target must be among the last 1,000 entries
     "message-send": command("message", "message send", "/messages", {**MESSAGE, "from": "{from}"}),
     "message-write": command("message", "message write", "/accounts/{from}/messages", MESSAGE),
     "control-socket": by_request("message", "message write", ("message write", {**MESSAGE, "from": "{from}"}),
