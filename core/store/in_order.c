@@ -11,6 +11,7 @@
 #include <meerkat/hash.h>
 #include <meerkat/read_in_order.h>
 
+#include "store/domain_counts.h"
 #include "store/page.h"
 #include "base/ban.h"
 
@@ -19,6 +20,7 @@
 #define PAGE_BYTES (512 << 10)
 #define PAGE_USEC 1000000       /* an older page is read again */
 #define OWNER_BITS (1024 << 10) /* of the hashes of a table's owners */
+#define FEW_DOMAINS 8           /* beyond them, it pays to find out which others are empty */
 #define PRESENT UINT64_MAX      /* as the number of a page */
 
 struct page {
@@ -45,6 +47,7 @@ struct order {
 };
 
 static _Thread_local struct order *order;
+static _Thread_local unsigned domains_begun;
 
 static int compare_text(struct mk_str a, struct mk_str b)
 {
@@ -226,9 +229,15 @@ static uint32_t bound(const struct page *p, struct mk_str owner, bool is_after)
 	return low;
 }
 
+/* The greatest second column that r can find, which for a range may lie just behind the owner. */
+static struct mk_str last_owner(const struct mk_table_info *i, const struct mk_read *r)
+{
+	return mk_value_str(r->op != MK_READ_GET && i->parts == 1 ? r->range->before : &r->key[1]);
+}
+
 static void select_rows(struct mk_store *st, const struct page *p, struct mk_str owner, struct mk_read *r)
 {
-	const uint32_t first = bound(p, owner, false), n = bound(p, owner, true) - first;
+	const uint32_t first = bound(p, owner, false), n = bound(p, last_owner(p->info, r), true) - first;
 	const uint32_t limit = r->op == MK_READ_GET ? 1 : r->range->limit != 0 ? r->range->limit : n;
 	const bool is_backward = r->op != MK_READ_GET && r->range->backward;
 	struct mk_row *out = mk_arena_alloc(st->arena, (n < limit ? n : limit) * sizeof *out + 1);
@@ -257,7 +266,7 @@ static bool answer_by_key(struct mk_store *st, struct page *p, struct mk_str own
 	if (!is_of_use && p->visit != order->visit && !read_page(st, p))
 		return false;
 	p->visit = order->visit;
-	if (!has_all_of(p, owner))
+	if (!has_all_of(p, owner) || !has_all_of(p, last_owner(p->info, r)))
 		return false;
 	select_rows(st, p, owner, r);
 	return true;
@@ -270,14 +279,14 @@ static bool has_no_rows(struct mk_store *st, struct page *p, uint32_t column)
 	return (p->owners != NULL || read_owners(st, p, column)) && !(p->owners[bit / 8] >> bit % 8 & 1);
 }
 
-/* The second column of all rows that r can find, if that names the address. */
+/* The least second column that r can find, if that names the address. */
 static struct mk_str owner_in_key(const struct mk_table_info *i, const struct mk_read *r)
 {
 	const struct mk_value *v = &r->key[1];
 
 	if (r->op != MK_READ_GET && i->parts == 1) {
 		v = r->range->after;
-		if (v == NULL || r->range->before == NULL || !mk_values_equal(v, r->range->before, 1))
+		if (v == NULL || r->range->before == NULL || compare(v, r->range->before, 1) > 0)
 			return MK_STR_NONE;
 	}
 	const struct mk_str owner = mk_value_str(v);
@@ -314,6 +323,10 @@ static uint64_t answer(struct mk_store *st, const struct mk_table_info *i, struc
 		!mk_str_eq(mk_value_str(r->key), domain_of(order)) ||
 		(r->op != MK_READ_GET && r->range->search != NULL))
 		return PRESENT;
+	r->rows = (struct mk_rows){ 0 };
+	r->count = 0;
+	if (mk_jid_local(order->address).n == 0 && order->seen == 0 && mk_domain_is_empty(st, i, r->key))
+		return 0;
 	const struct mk_str owner = owner_in_key(i, r);
 	struct page *p = page_of(i);
 
@@ -323,8 +336,6 @@ static uint64_t answer(struct mk_store *st, const struct mk_table_info *i, struc
 		return answer_by_key(st, p, owner, r) ? p->number : PRESENT;
 	const uint32_t column = owner_in_filter(i, r);
 
-	r->rows = (struct mk_rows){ 0 };
-	r->count = 0;
 	return column != 0 && has_no_rows(st, p, column) ? p->owners_number : PRESENT;
 }
 
@@ -363,9 +374,14 @@ void mk_read_in_order(struct mk_store *st, struct mk_str domain, const struct mk
 	MK_CHECK(st, MK_STORE_MAGIC);
 	if (order != NULL && (address == NULL || !mk_str_eq(domain, domain_of(order))))
 		end_order();
-	if (address == NULL)
+	if (address == NULL) {
+		mk_domain_counts_end();
+		domains_begun = 0;
 		return;
+	}
 	if (order == NULL) {
+		if (++domains_begun > FEW_DOMAINS)
+			mk_domain_counts_begin();
 		order = mk_alloc(sizeof *order);
 		mk_buf_add(&order->domain, domain.p, domain.n);
 	}

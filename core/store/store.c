@@ -1040,7 +1040,7 @@ static bool is_answered(struct mk_store *st, const struct mk_table_info *i, stru
 {
 	const bool may_be_ahead = st->ahead != NULL || (i->backend->conns != NULL && r->op != MK_READ_COUNT);
 
-	if (mk_in_order_answers(st, i, r) || (r->op == MK_READ_COUNT && mk_domain_counts_answer(st, r)))
+	if (mk_in_order_answers(st, i, r) || (r->op == MK_READ_COUNT && mk_domain_counts_answer(st, i, r)))
 		return true;
 	return (may_be_ahead && mk_read_is_answered(st, i, r, s)) || mk_batched_read(st, i, r);
 }

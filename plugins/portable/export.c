@@ -70,10 +70,10 @@ static bool writes_accounts(const struct portable_conf *c, struct mk_inst *i, co
 	return s->write != NULL && !(c->accounts_only && mk_streq(mk_inst_plugin(i), "upload"));
 }
 
-static void begin_reading(const struct exporting *x)
+static void begin_reading(const struct exporting *x, const struct mk_jid *address)
 {
 	if (x->reads_in_order)
-		mk_read_in_order(x->st, mk_jid_domain(x->domain), x->user);
+		mk_read_in_order(x->st, mk_jid_domain(x->domain), address);
 }
 
 static bool run_part(struct exporting *x, struct mk_inst *i, const struct mk_portable_svc *s, bool is_account)
@@ -82,7 +82,7 @@ static bool run_part(struct exporting *x, struct mk_inst *i, const struct mk_por
 
 	x->p.state = NULL;
 	x->p.user = x->user;
-	begin_reading(x);
+	begin_reading(x, x->user);
 	while (r > 0 && x->write_error == 0) {
 		r = (is_account ? s->write : s->write_room)(i, x->st, x->user, &x->p);
 		parts_count_as(&x->p, s->what, "written", &x->left);
@@ -128,7 +128,6 @@ static int write_account(struct exporting *x, const struct mk_jid *d, const stru
 	struct mk_elem *e = mk_elem_new(a, "user", NS_PIE);
 	struct mk_str keys;
 
-	x->domain = d;
 	x->user = user;
 	x->result = 0;
 	x->p.arena = a;
@@ -138,7 +137,7 @@ static int write_account(struct exporting *x, const struct mk_jid *d, const stru
 	x->is_first = true;
 	parts_each(d, write_part, x);
 	if (x->result == 0) {
-		begin_reading(x);
+		begin_reading(x, x->user);
 		x->result = mk_account_keys(x->st, user, &keys);
 		if (x->result < 0)
 			explain(x->error, "%s: the credential source does not answer", mk_jid_full(user));
@@ -203,7 +202,9 @@ static int write_domain(struct exporting *x, const struct mk_jid *d)
 {
 	int r;
 
+	x->domain = d;
 	x->has_host = false;
+	begin_reading(x, d);
 	if (x->c->only == NULL || mk_jid_local(x->c->only).n == 0) {
 		const uint64_t missing = mk_people_count_missing(mk_jid_domain(d));
 
@@ -293,6 +294,8 @@ static int write_address(void *arg, struct mk_str address)
 static bool write_addresses(struct mk_inst *i, const struct mk_portable_svc *s, void *arg)
 {
 	struct exporting *x = arg;
+
+	begin_reading(x, x->domain);
 	const int r = s->each_address != NULL
 		? s->each_address(i, x->st, mk_jid_domain(x->domain), write_address, x) : 0;
 

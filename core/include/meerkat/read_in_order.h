@@ -5,8 +5,10 @@
  * these tables page by page in key order, and answers mk_get, mk_query and mk_count_rows from the pages. A
  * read is about the address if it names the domain, and the local part or the bare JID in one of these ways:
  *
- *  - as the second column of the key, which for a range of a domain's partition is in both bounds;
+ *  - as the second column of the key, which for a range of a domain's partition begins the lower bound;
  *  - in a filter on the column mk_table.user. Then only a read that would find nothing is saved.
+ *
+ * While the address is a domain or a service, reads of tables in which the domain has no rows are saved, too.
  *
  * Such a read may miss what was written after the job's first call. So don't fill a cache from it, or decide
  * a right. Between two calls of mk_read_in_order, a read never sees an older state than the one before it,

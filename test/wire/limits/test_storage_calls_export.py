@@ -52,9 +52,13 @@ def test_an_export_of_many_accounts_and_rooms(make_server, connect, kind):
     s.config["storage"] = {"default": kind, "backends": {kind: settings}}
     s.start()
     users = [user(n, 150 if n == "u10" else 2) for n in ODD] + [user(n, 1) for n in CROWD]
+    for k in range(40):
+        s.command("domain add", domain="d%d.test" % k, type="people")
     with open(s.path("in.xml"), "w", encoding="utf-8") as f:
-        f.write("<server-data xmlns='urn:xmpp:pie:0'><host jid='%s'>%s%s</host></server-data>"
-                % (DOMAIN, "".join(users), "".join(room(k) for k in range(100))))
+        f.write("<server-data xmlns='urn:xmpp:pie:0'><host jid='d33.test'><user name='far'/>%s</host>"
+                "<host jid='%s'>%s%s</host></server-data>"
+                % (room(0).replace(DOMAIN, "d33.test").replace(CROWD[0], "far"), DOMAIN, "".join(users),
+                   "".join(room(k) for k in range(100))))
     s.ctl("account", "import", s.path("in.xml"))
     c = connect(s.account("u2"), server=s)
     upload(s, c, b"a photo", filename="beach.png")
@@ -65,7 +69,7 @@ def test_an_export_of_many_accounts_and_rooms(make_server, connect, kind):
     print(calls, "calls")
 
     found = users_of(export)
-    assert sorted(found) == sorted(ODD + CROWD + ["u2"])
+    assert sorted(found) == sorted(ODD + CROWD + ["u2", "far"]) and "r0@muclight.d33.test" in export
     for name in ODD + CROWD:
         assert all(text % name in found[name] for text in ("card of %s<", "note of %s<", ">0 for %s<"))
     for name in ODD + ["u2", "u200", "u399"]:
