@@ -103,9 +103,10 @@ static bool scan(struct mk_store *st, struct page *p, const struct mk_value *aft
 	struct mk_backend_conn *conn = mk_store_enter(st, b, &began);
 
 	if (conn != NULL) {
-		mk_page_read_into(a);
+		const struct mk_arena *const of_cursor = mk_page_read_into(a);
+
 		s = b->be->scan(conn, p->info->table, domain_of(order), after, limit, a, out);
-		mk_page_read_into(NULL);
+		mk_page_read_into(of_cursor);
 		s = mk_store_leave(st, b, MK_OP_SCAN, began, s);
 	}
 	/* The fault may be in rows that the job does not need. Its own reads will tell. */
