@@ -543,10 +543,16 @@ enum mk_verdict mk_ev_job_then(struct mk_ev_stanza *ev, mk_ev_work_fn *work,
 	return MK_WAIT;
 }
 
+bool mk_stanza_is_batched(const struct mk_stanza *s)
+{
+	return s->kind == MK_MESSAGE &&
+		(s->type == MK_TYPE_GROUPCHAT || (s->from != NULL && s->from->local_n == 0));
+}
+
 enum mk_verdict mk_ev_job_batched(struct mk_ev_stanza *ev, mk_ev_work_fn *work, mk_ev_done_fn *done,
 	void *data)
 {
-	if (ev->stanza->type != MK_TYPE_GROUPCHAT || ev->to == NULL || ev->to->local_n == 0)
+	if (!mk_stanza_is_batched(ev->stanza) || ev->to == NULL || ev->to->local_n == 0)
 		return mk_ev_job_then(ev, work, done, data);
 	struct batched_call *c = mk_alloc(sizeof *c);
 

@@ -312,7 +312,7 @@ static void note(struct mk_inst *i, const struct news *n, bool is_known)
 	merge_hold(s->account);
 	/* If the job is given up: rather one too much than one too few. */
 	s->is_there = true;
-	mk_job_batched(i, batch_account(s->account, s->stanza), exists_job, exists_done, s);
+	mk_job_batched(i, mk_stanza_is_batched(s->stanza) ? s->account : NULL, exists_job, exists_done, s);
 }
 
 /* Of a chat room (XEP-0045), which sends notices to its members. False: not for the inbox. */

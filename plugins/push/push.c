@@ -7,6 +7,7 @@
  * are from the account's bare JID, so that answers come back to its home, whichever node of a cluster
  * that is.
  */
+#include <meerkat/batched.h>
 #include <meerkat/array.h>
 #include <meerkat/async.h>
 #include <meerkat/cluster.h>
@@ -455,7 +456,7 @@ static void tell(struct mk_inst *i, const struct devices *known, const struct mk
 	*x = (struct reading){ .user = user, .to = mk_jid_ref(to), .message = mk_stanza_ref(message),
 		.scope = a.scope, .client = a.client != NULL ? mk_strdup(a.client) : NULL, .count = count,
 		.step = step, .state = known_state(i, user), .seen = seen, .were_known = known != NULL };
-	job_in_order(i, key, mk_stanza_type(message) == MK_TYPE_GROUPCHAT ? user : NULL, read_devices,
+	job_in_order(i, key, mk_stanza_is_batched(message) ? user : NULL, read_devices,
 		has_read, x);
 }
 

@@ -16,7 +16,11 @@
 
 MK_BEGIN_DECLS
 
-/* mk_ev_job_then for the account of ev->to. Only the jobs of groupchat messages are batched. */
+/* Whether many accounts may be getting s now: it is a groupchat message, or a message from a domain, such as
+ * an announcement. Any thread. */
+MK_API bool mk_stanza_is_batched(const struct mk_stanza *s);
+
+/* mk_ev_job_then for the account of ev->to. The job is batched only if mk_stanza_is_batched. */
 MK_API enum mk_verdict mk_ev_job_batched(struct mk_ev_stanza *ev, mk_ev_work_fn *work, mk_ev_done_fn *done,
 	void *data);
 
