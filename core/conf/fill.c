@@ -237,7 +237,8 @@ static int set_enum(struct fill *f, const struct mk_conf_item *it, const struct 
 	/* A choice that has yes and no, or on and off, takes their other spellings, as a boolean does. */
 	static const char *const pairs[][2] = { { "no", "yes" }, { "off", "on" } };
 	for (size_t k = 0; k < sizeof pairs / sizeof *pairs && i < 0; k++)
-		if (mk_conf_bool(mk_strz(text), &is_on) == 0 && mk_conf_word(it->range, pairs[k][!is_on]) >= 0)
+		if (mk_conf_bool(mk_strz(text), &is_on) == 0 &&
+		    mk_conf_word(it->range, pairs[k][!is_on]) >= 0)
 			i = mk_conf_word(it->range, pairs[k][is_on]);
 	if (i < 0)
 		return not_a_word(f, it, n, text);

@@ -131,8 +131,8 @@ static void take_tls(struct remote *r)
 	else
 		r->conf.tls = MK_TLS_DISABLE;
 	r->tls_advice = mode != NULL || !remote_conf_has_tls(&r->conf, MK_TLS_VERIFY) ? ""
-		: ". Another machine is read over TLS; if it has none, and nobody else can read that network, "
-		"add the option tls=disable";
+		: ". Another machine is read over TLS; if it has none, and nobody else can read that "
+		"network, add the option tls=disable";
 }
 
 static void check_hosts(const struct remote *r, const struct reader *reader)

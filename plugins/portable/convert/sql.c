@@ -290,8 +290,8 @@ static void look(void)
 	/* A user with rights only to single tables sees no others, and is refused this statement. */
 	if (sql == &mysql) {
 		database[words] = "CHECKSUM TABLE meerkat_absent_table";
-		rows_run(&r, database, "the database can't be read; its user needs SELECT on the whole database",
-			NULL);
+		rows_run(&r, database,
+			"the database can't be read; its user needs SELECT on the whole database", NULL);
 		while (!r.is_over)
 			rows_next(&r);
 	}

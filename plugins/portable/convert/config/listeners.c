@@ -359,7 +359,8 @@ static void close_for_unknown_modules(void)
 		all = all != NULL ? format("%s, %s", all, n->text) : n->text;
 	EACH_OPEN(l)
 		if (all != NULL && serves_clients(l))
-			shut(l, "%s may have restricted users, and is not converted; see the plugin firewall", all);
+			shut(l, "%s may have restricted users, and is not converted; see the plugin firewall",
+				all);
 }
 
 void listeners_finish(void)
