@@ -43,7 +43,7 @@ static const struct {
 	const char *name;
 	struct layout layout;
 } services[] = {
-	{ "archive", LAYOUT(mk_archive_svc, keeps_groupchat) },
+	{ "archive", LAYOUT(mk_archive_svc, following) },
 	{ "events", LAYOUT(mk_events_svc, report) },
 	{ "files", LAYOUT(mk_files_svc, public_url) },
 	{ "groups", LAYOUT(mk_groups_svc, has_given) },
