@@ -18,8 +18,8 @@
 
 #define BATCH 50
 #define BATCH_MIN 2
-#define MEMORY_SHARE 64         /* a batch may take this part of limits.memory */
-#define ENTRY_BYTES (256 << 10) /* assumed until some have been read */
+#define MEMORY_SHARE 256       /* a batch may take this part of limits.memory */
+#define ENTRY_BYTES (64 << 10) /* assumed until some have been read */
 
 const struct mk_jid *history_question(struct mk_arena *a, const struct history_query *h, struct mk_str *out)
 {

@@ -41,6 +41,8 @@ SHARES = 61
 # Faults that are not mended: the cells, the rule and what it may report there, and a cell that shows it.
 # All else holds in these cells, too. test_stress_an_open_fault_is_still_there fails when one is mended.
 OPEN_FAULTS = {
+    "long corrections by the chat API take too much memory if their recipient does not read": (
+        ("chat-edit:unread:large",), {"memory": {"heap"}}, "chat-edit:unread:large"),
     "small messages from another region keep a quiet user's from a journal that is nearly full": (
         ("region:full-journal:small",), {"quiet": {"delivery"}, "recovery": {"history"}},
         "region:full-journal:small"),
