@@ -364,6 +364,7 @@ NO_ROW = {
     "its text is no message": ("account search", "chat block"),
     "it replaces one stored text, which each user gets once": ("announce motd-set", "register welcome-set"),
     "it runs the commands, which have rows": ("http-api",),
+    "it sends only notices of changes, whose flood is in test_admission.py": ("muc-light",),
     "it sends only presence": ("presence",),
     "its POST sends no message": ("http", "invite", "oidc", "webchat"),
     "it stores a post before it answers, and an endpoint holds only a few": ("unified-push",),
