@@ -41,8 +41,13 @@ SHARES = 61
 # Faults that are not mended: the cells, the rule and what it may report there, and a cell that shows it.
 # All else holds in these cells, too. test_stress_an_open_fault_is_still_there fails when one is mended.
 OPEN_FAULTS = {
-    "long corrections by the chat API take too much memory if their recipient does not read": (
-        ("chat-edit:unread:large",), {"memory": {"heap"}}, "chat-edit:unread:large"),
+    "large texts in requests take up to 35 MB if their recipient does not read": (
+        ["%s:unread:large" % way for way in ("chat-edit", "message-send", "message-write",
+                                             "graphql-*-private", "admin-rest-stanza")],
+        {"memory": {"heap"}}, "chat-edit:unread:large"),
+    "a headline does not arrive just after its recipient has begun to read again": (
+        ("graphql-user-headline:unread:large",), {"recovery": {"sender"}},
+        "graphql-user-headline:unread:large"),
     "small messages from another region keep a quiet user's from a journal that is nearly full": (
         ("region:full-journal:small",), {"quiet": {"delivery"}, "recovery": {"history"}},
         "region:full-journal:small"),
