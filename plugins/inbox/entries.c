@@ -340,102 +340,126 @@ static enum mk_store_status write_merge(const struct work *w, const struct mk_ro
 	return now.status;
 }
 
-/* Adds those that left the archive to *left. */
-static void tell_left(const struct work *w, struct entry **left, uint32_t *left_n)
-{
-	struct entry *all;
+/* The arguments of settle() and settle_later(). Results are copied to `kept`, which outlasts the pages. */
+struct settling {
+	const struct mk_jid *account;
+	const struct wish *wish;
+	struct entry *out, **left;
+	uint32_t *left_n;
+	struct merge *later;
+	struct mk_arena *kept;
+	bool more;
+};
 
-	if (left == NULL)
+static struct entry entry_copy(struct mk_arena *a, struct entry e, struct mk_str message)
+{
+	e.with = mk_str_copy(a, e.with);
+	e.box = mk_str_copy(a, e.box);
+	e.message = mk_str_copy(a, message);
+	return e;
+}
+
+/* Adds those that left the archive to *left, without their messages. */
+static void tell_left(const struct work *w, const struct settling *x)
+{
+	uint32_t n = 0;
+
+	for (uint32_t k = 0; k < w->n; k++)
+		n += w->talks[k].has_left;
+	if (x->left == NULL || n == 0)
 		return;
-	all = mk_arena_alloc(mk_store_arena(w->st), (*left_n + w->n + 1) * sizeof *all);
-	if (*left_n != 0)
-		memcpy(all, *left, *left_n * sizeof *all);
+	struct entry *all = mk_arena_alloc(x->kept, (*x->left_n + n) * sizeof *all);
+
+	if (*x->left_n != 0)
+		memcpy(all, *x->left, *x->left_n * sizeof *all);
 	for (uint32_t k = 0; k < w->n; k++)
 		if (w->talks[k].has_left)
-			all[(*left_n)++] = w->talks[k].is;
-	*left = all;
+			all[(*x->left_n)++] = entry_copy(x->kept, w->talks[k].is, MK_STR_NONE);
+	*x->left = all;
 }
 
 /* Merges one page of deltas and, after the last page, applies the requested change. */
-static enum mk_store_status settle_page(struct mk_store *st, const struct mk_jid *account,
-	const struct wish *wish, struct entry *out, struct entry **left, uint32_t *left_n, bool *more,
-	struct merge *later)
+static enum mk_store_status merge_page(struct mk_store *st, struct settling *x, const struct mk_row *owner,
+	const struct mk_rows *news)
 {
-	struct mk_value partition[] = { mk_text(mk_jid_domain(account)), mk_text(mk_jid_local(account)) };
-	struct mk_range r = { .size = sizeof r, .limit = PAGE };
-	struct work w = { .st = st, .account = account };
-	struct mk_row owner = { 0 };
-	struct mk_rows news;
+	const struct wish *wish = x->wish;
+	struct work w = { .st = st, .account = x->account };
+	enum mk_store_status s = MK_STORE_OK;
 	struct talk *t = NULL;
 	bool is_missing = false;
-	/* The owner's row comes first: what is read after it can't be older. */
-	enum mk_store_status s = mk_get(st, &inbox_owner, partition, &owner);
 
-	if (s == MK_STORE_NOTFOUND)
-		owner.v = NULL;
-	else if (s != MK_STORE_OK)
-		return s;
-	if (wish != NULL && wish->delta != NULL)
-		r.before = &wish->delta[NEWS_ID];
-	s = mk_query(st, &inbox_news, partition, &r, &news);
-	if (s != MK_STORE_OK)
-		return s;
-	*more = news.more;
-	w.talks = mk_arena_alloc(mk_store_arena(st), (news.n + 1) * sizeof *w.talks);
-	for (uint32_t k = 0; s == MK_STORE_OK && k < news.n; k++) {
-		s = talk_get(&w, mk_value_str(&news.row[k].v[NEWS_WITH]), &t);
+	x->more = news->more;
+	w.talks = mk_arena_alloc(mk_store_arena(st), (news->n + 1) * sizeof *w.talks);
+	for (uint32_t k = 0; s == MK_STORE_OK && k < news->n; k++) {
+		s = talk_get(&w, mk_value_str(&news->row[k].v[NEWS_WITH]), &t);
 		if (s == MK_STORE_OK)
-			enter(&w, t, news.row[k].v);
+			enter(&w, t, news->row[k].v);
 	}
-	for (struct talk *x = w.talks; s == MK_STORE_OK && x < w.talks + w.n; x++)
-		if (is_there(&x->is) && x->is.id != x->was.id)
-			s = entry_check_purged(st, account, &x->is, x->has_replays);
-	if (s == MK_STORE_OK && wish != NULL && !news.more) {
+	for (struct talk *each = w.talks; s == MK_STORE_OK && each < w.talks + w.n; each++)
+		if (is_there(&each->is) && each->is.id != each->was.id)
+			s = entry_check_purged(st, x->account, &each->is, each->has_replays);
+	if (s == MK_STORE_OK && wish != NULL && !news->more) {
 		s = talk_get(&w, wish->with, &t);
 		is_missing = s == MK_STORE_OK && !is_there(&t->is);
 		if (s == MK_STORE_OK && !is_missing) {
 			if (wish->delta != NULL)
 				enter(&w, t, wish->delta);
 			fulfil(mk_store_arena(st), t, wish);
-			*out = t->is;
+			*x->out = entry_copy(x->kept, t->is, t->is.message);
 		}
 	}
-	if (s == MK_STORE_OK && (news.n != 0 || (t != NULL && !is_missing)))
-		s = write_merge(&w, &news, &owner, news.more ? NULL : later);
+	if (s == MK_STORE_OK && (news->n != 0 || (t != NULL && !is_missing)))
+		s = write_merge(&w, news, owner, news->more ? NULL : x->later);
 	if (s == MK_STORE_OK)
-		tell_left(&w, left, left_n);
+		tell_left(&w, x);
 	return s == MK_STORE_OK && is_missing ? MK_STORE_NOTFOUND : s;
 }
 
-static enum mk_store_status settle_pages(struct mk_store *st, const struct mk_jid *account,
-	const struct wish *w, struct entry *out, struct entry **left, uint32_t *left_n, struct merge *later)
+/* A cursor ends its page early if the messages are large. */
+static enum mk_store_status settle_page(struct mk_store *st, struct settling *x)
 {
-	enum mk_store_status s = mk_append_wait(st, &inbox_news, news_mark(account));
-	bool more = true;
+	MK_SCRATCH(st);
+	struct mk_value partition[] = { mk_text(mk_jid_domain(x->account)),
+		mk_text(mk_jid_local(x->account)) };
+	struct mk_cursor c = { .table = &inbox_news, .partition = partition, .first_page = PAGE,
+		.before = x->wish != NULL && x->wish->delta != NULL ? &x->wish->delta[NEWS_ID] : NULL };
+	struct mk_row owner = { 0 };
+	/* The owner's row comes first: what is read after it can't be older. */
+	const enum mk_store_status s = mk_get(st, &inbox_owner, partition, &owner);
+
+	if (s == MK_STORE_NOTFOUND)
+		owner.v = NULL;
+	else if (s != MK_STORE_OK)
+		return s;
+	MK_EACH_PAGE(news, st, &c)
+		return merge_page(st, x, &owner, news);
+	return c.status != MK_STORE_OK ? c.status : merge_page(st, x, &owner, &(struct mk_rows){ 0 });
+}
+
+static enum mk_store_status settle_pages(struct mk_store *st, struct settling x)
+{
+	enum mk_store_status s = mk_append_wait(st, &inbox_news, news_mark(x.account));
 
 	if (s == MK_STORE_OK)
 		s = missed_catch_up(st);
-	while (s == MK_STORE_OK && more)
-		MK_UPDATE(&inbox_owner, mk_jid_bare(account), MK_STR_NONE, s == MK_STORE_CONFLICT) {
-			if (w == NULL && left == NULL) {
-				MK_SCRATCH(st);
-				s = settle_page(st, account, NULL, NULL, NULL, NULL, &more, later);
-			} else {
-				s = settle_page(st, account, w, out, left, left_n, &more, later);
-			}
-		}
+	x.kept = mk_store_arena(st);
+	for (x.more = true; s == MK_STORE_OK && x.more;)
+		MK_UPDATE(&inbox_owner, mk_jid_bare(x.account), MK_STR_NONE, s == MK_STORE_CONFLICT)
+			s = settle_page(st, &x);
 	return s;
 }
 
 enum mk_store_status settle(struct mk_store *st, const struct mk_jid *account,
 	const struct wish *w, struct entry *out, struct entry **left, uint32_t *left_n)
 {
-	return settle_pages(st, account, w, out, left, left_n, NULL);
+	return settle_pages(st, (struct settling){ .account = account, .wish = w, .out = out, .left = left,
+		.left_n = left_n });
 }
 
 enum mk_store_status settle_later(struct mk_store *st, struct merge *m, struct entry **left, uint32_t *left_n)
 {
-	return settle_pages(st, m->account, NULL, NULL, left, left_n, m);
+	return settle_pages(st, (struct settling){ .account = m->account, .left = left, .left_n = left_n,
+		.later = m });
 }
 
 enum mk_store_status entries_import(struct mk_store *st, const struct mk_jid *account,

@@ -41,13 +41,6 @@ SHARES = 61
 # Faults that are not mended: the cells, the rule and what it may report there, and a cell that shows it.
 # All else holds in these cells, too. test_stress_an_open_fault_is_still_there fails when one is mended.
 OPEN_FAULTS = {
-    "large texts in requests take up to 35 MB if their recipient does not read": (
-        ["%s:unread:large" % way for way in ("chat-edit", "message-send", "message-write",
-                                             "graphql-*-private", "admin-rest-stanza")],
-        {"memory": {"heap"}}, "chat-edit:unread:large"),
-    "a headline does not arrive just after its recipient has begun to read again": (
-        ("graphql-user-headline:unread:large",), {"recovery": {"sender"}},
-        "graphql-user-headline:unread:large"),
     "small messages from another region keep a quiet user's from a journal that is nearly full": (
         ("region:full-journal:small",), {"quiet": {"delivery"}, "recovery": {"history"}},
         "region:full-journal:small"),
@@ -191,7 +184,11 @@ def play(way, shortage, amount, *settings):
             is_excused = shortage is SHORTAGES["unread"] and "@conference." in sender.to
             return sender.accepted - {*got, *(sender.reader.got if is_excused else ())} - errors
 
-        last = flood.has_ended() and flood.send_one()
+        has_ended = flood.has_ended()
+        # A headline is dropped while its recipient's queue is full, so he first reads what waits there.
+        while way.is_headline and happens(lambda before=got.total(): got.total() > before, 1):
+            pass
+        last = has_ended and flood.send_one()
         if last:
             sender.finish()
         happens(lambda: got[last] and (way.is_headline or not unanswered()), RECOVERY)
