@@ -527,46 +527,70 @@ enum mk_store_status entries_forget(struct mk_store *st, const struct mk_jid *ac
 
 /* ---- reading -------------------------------------------------------------------------- */
 
+/* What one table has of a range. */
+struct part {
+	struct entry *v;
+	uint32_t n;
+	bool more;
+};
+
 static enum mk_store_status table_read(struct mk_store *st, const struct mk_table *t,
-	const struct mk_jid *account, const struct range *r, struct mk_rows *rows)
+	const struct mk_jid *account, const struct range *r, struct part *out)
 {
 	struct mk_value partition[] = { mk_text(mk_jid_domain(account)), mk_text(mk_jid_local(account)) };
 	struct mk_value after = mk_int(r->after), before = mk_int(r->before), equals[COLUMNS] = { 0 };
-	struct mk_range range = { .size = sizeof range,
+	struct mk_cursor c = { .table = t, .partition = partition,
 		.after = r->after != INT64_MIN ? &after : NULL,
 		.before = r->before != INT64_MAX ? &before : NULL,
-		.limit = r->limit, .backward = r->backward };
+		.first_page = r->limit, .backward = r->backward, .must_finish = true };
+	struct mk_arena *a = mk_store_arena(st);
 
 	if (r->box != NULL && !mk_streq(r->box, "all"))
 		equals[BOX] = mk_textz(r->box);
 	if (r->is_unread)
 		equals[IS_UNREAD] = mk_int(1);
 	if (equals[BOX].type != 0 || r->is_unread)
-		range.equals = equals;
-	return mk_query(st, t, partition, &range, rows);
+		c.equals = equals;
+	out->v = mk_arena_alloc(a, r->limit * sizeof *out->v);
+	MK_EACH_PAGE(page, st, &c) {
+		uint32_t k = 0;
+
+		for (struct entry e; k < page->n && out->n < r->limit; k++) {
+			row_read(page->row[k].v, &e);
+			out->v[out->n++] = entry_copy(a, e, e.message);
+		}
+		out->more = page->more || k < page->n;
+		if (out->n == r->limit || !r->is_whole)
+			break;
+	}
+	return c.status;
 }
 
 enum mk_store_status entries_read(struct mk_store *st, const struct mk_jid *account,
 	const struct range *r, struct entry **out, uint32_t *n_out, bool *more)
 {
-	struct mk_rows rows[2] = { { 0 }, { 0 } };     /* of the bin, too: only if asked for */
-	uint32_t at[2] = { 0, 0 }, n = 0;
+	struct part parts[2] = { { 0 }, { 0 } };       /* of the bin, too: only if asked for */
+	uint32_t n = 0;
 	enum mk_store_status s = MK_STORE_OK;
 
 	if (!mk_streq(r->box, "bin"))
-		s = table_read(st, &inbox_entry, account, r, &rows[0]);
+		s = table_read(st, &inbox_entry, account, r, &parts[0]);
 	if (s == MK_STORE_OK && (mk_streq(r->box, "bin") || mk_streq(r->box, "all")))
-		s = table_read(st, &inbox_bin, account, r, &rows[1]);
+		s = table_read(st, &inbox_bin, account, r, &parts[1]);
 	if (s != MK_STORE_OK)
 		return s;
-	*out = mk_arena_alloc(mk_store_arena(st), (rows[0].n + rows[1].n + 1) * sizeof **out);
-	while (n < r->limit && (at[0] < rows[0].n || at[1] < rows[1].n)) {
-		int k = at[0] == rows[0].n;
-		if (at[0] < rows[0].n && at[1] < rows[1].n)
-			k = (rows[1].row[at[1]].v[ID].as.i < rows[0].row[at[0]].v[ID].as.i) != r->backward;
-		row_read(rows[k].row[at[k]++].v, &(*out)[n++]);
+	*out = mk_arena_alloc(mk_store_arena(st), (parts[0].n + parts[1].n + 1) * sizeof **out);
+	while (n < r->limit && parts[0].n + parts[1].n != 0) {
+		struct part *p = &parts[parts[0].n == 0];
+
+		if (parts[0].n != 0 && parts[1].n != 0)
+			p = &parts[(parts[1].v->id < parts[0].v->id) != r->backward];
+		(*out)[n++] = *p->v++;
+		/* Its next rows may come before the other table's. */
+		if (--p->n == 0 && p->more)
+			break;
 	}
 	*n_out = n;
-	*more = rows[0].more || rows[1].more || at[0] < rows[0].n || at[1] < rows[1].n;
+	*more = parts[0].more || parts[1].more || parts[0].n + parts[1].n != 0;
 	return s;
 }

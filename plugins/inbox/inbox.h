@@ -137,6 +137,7 @@ struct range {
 	const char *box;               /* "all"; NULL: all but the bin          */
 	bool is_unread;                /* only those with something unread      */
 	bool backward;                 /* the newest first                      */
+	bool is_whole;                 /* otherwise large messages end it before the limit */
 	uint32_t limit;
 };
 /* In jobs, after settle(). *more: there are others in the range. */

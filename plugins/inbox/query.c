@@ -279,7 +279,7 @@ static enum mk_store_status narrow(struct query *q, struct mk_store *st, bool is
 	const struct moment *m = is_end ? &q->end : &q->start;
 	int64_t *bound = is_end ? &q->range.before : &q->range.after;
 	const struct range r = { .after = mk_uid_since(m->ms) - 1, .before = mk_uid_since(m->ms + 1),
-		.box = q->range.box, .backward = is_end, .limit = BACK_MAX };
+		.box = q->range.box, .backward = is_end, .is_whole = true, .limit = BACK_MAX };
 	enum mk_store_status s = MK_STORE_OK;
 	struct entry *e = NULL;
 	uint32_t n = 0;
@@ -343,6 +343,7 @@ static int job(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 
 	q->is_settled = true;
 	q->range.limit = is_back ? BACK_MAX : PART;
+	q->range.is_whole = is_back;
 	if (q->left < q->range.limit)
 		q->range.limit = q->left;
 	q->more = false;
