@@ -420,6 +420,9 @@ static int put(struct log *l, struct mk_stanza *s, const struct mk_buf *xml, int
 {
 	const struct mk_record_data d = { mk_stanza_uid(s), s->time_ms, text_of(s->from), text_of(s->to),
 		{ xml->p, xml->n }, mk_stanza_stage(s) & MK_STAGE_RECIPIENT_ONLY, replaces };
+
+	if (s->from != NULL && !mk_journal_charge(s->from->bare_hash, mk_record_bytes(&d)))
+		return -MK_ELIMIT;
 	int err = mk_journal_append(&d, stage_marks[mk_stanza_stage(s)], j->segments.max_bytes, out);
 
 	if (err < 0)

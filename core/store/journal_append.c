@@ -9,6 +9,8 @@
 #include "base/ban.h"
 
 #define SPARE_AT(bytes) ((bytes) / 4) /* used so far: ask for the next */
+#define SHARES 32                     /* of the last segment */
+#define SENDERS 1024
 
 static struct mk_journal *const j = &mk_journal;
 
@@ -71,6 +73,7 @@ static int switch_segment(int64_t limit)
 	atomic_store(&j->has_asked, false);
 	atomic_store(&j->spare, NULL);
 	atomic_store(&j->is_starved, false);
+	j->switches++;
 	g->begun_at = atomic_load(&j->good_rounds);
 	atomic_store(&g->live, 1); /* while it is current */
 	atomic_store(&g->is_current, true);
@@ -113,6 +116,30 @@ int mk_journal_make_room(size_t bytes, int64_t limit)
 	}
 	pthread_mutex_unlock(&j->switching);
 	return err;
+}
+
+bool mk_journal_charge(uint64_t sender, size_t bytes)
+{
+	/* A sender who takes another's place begins anew, and a race only loses some bytes. */
+	static struct {
+		_Atomic uint64_t owner, bytes;
+	} written[SENDERS];
+
+	if (MK_LIKELY(!mk_journal_needs_spare() || mk_segments_has_room(&j->segments)))
+		return true;
+	pthread_mutex_lock(&j->switching);
+	const uint32_t room = mk_segment_room(atomic_load(&j->current));
+	pthread_mutex_unlock(&j->switching);
+
+	/* Until then, the sync thread may be about to provide the next one. */
+	if (room > j->segments.segment_bytes / 2)
+		return true;
+	const uint64_t owner = sender + j->switches;
+	const size_t k = sender % SENDERS;
+
+	if (atomic_exchange(&written[k].owner, owner) != owner)
+		written[k].bytes = 0;
+	return atomic_fetch_add(&written[k].bytes, bytes) < (uint64_t)j->segments.segment_bytes / SHARES;
 }
 
 int mk_journal_append(const struct mk_record_data *d, uint8_t mark, int64_t limit, mk_mark **out)

@@ -64,6 +64,7 @@ struct mk_journal {
 	_Atomic bool is_given_away;    /* another process may use the files     */
 	_Atomic(struct mk_segment *) current;  /* changes under switching       */
 	_Atomic bool has_asked;        /* for a spare                           */
+	_Atomic uint64_t switches;     /* to another segment                    */
 	_Atomic bool is_starved;       /* and gets none: max_bytes              */
 	_Atomic bool is_compacting;    /* a sparse segment is being moved       */
 	_Atomic bool is_stuck;         /* can't save what is suspect            */
@@ -131,6 +132,8 @@ int mk_journal_next_segment(int64_t limit);
 int mk_journal_make_room(size_t bytes, int64_t limit);
 /* Adds a record that holds its segment until it is retired. */
 int mk_journal_append(const struct mk_record_data *d, uint8_t mark, int64_t limit, mk_mark **out);
+/* Counts a record. False: the journal is in its last segment, and the sender has used up his share of it. */
+bool mk_journal_charge(uint64_t sender, size_t bytes);
 /* Writes the records of r's segment up to r. false: that segment is torn. */
 bool mk_journal_flush_record(const mk_mark *r);
 /* Makes g the spare. -MK_EIO, or -MK_ECONFLICT if it is too late; the caller frees it then. Under round. */

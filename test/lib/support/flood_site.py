@@ -218,12 +218,13 @@ class FullJournal(Shortage):
     @contextlib.contextmanager
     def lasting(self, site: Site) -> Iterator[None]:
         account = site.account("filler%d-" % len(site.home.accounts), site.home, site.home.other)
-        filler = site.log_in(site.home, account).available()
+        filler = site.log_in(site.home, account, "tcp+sm").available()
         reader = Reader().start(filler)
         with site.db.locked(site.schema, "archive_box"):
             for k in range(100):
                 filler.message(filler.jid, "flood%d %s" % (k, "x" * 20000))
-                if not happens(lambda: len(reader.got) > k or reader.errors, 1) or reader.errors:
+                assert happens(lambda: len(reader.got) > k or reader.errors, 5)
+                if reader.errors:
                     break
             else:
                 raise AssertionError("the journal does not fill")

@@ -13,7 +13,6 @@ The number in .ci/share chooses the cells of a run. The whole table runs with CI
 """
 
 import contextlib
-import fnmatch
 import itertools
 import pathlib
 import re
@@ -38,13 +37,6 @@ FLOODS = {"small": (1500, 20), "large": (400, 60000), "group": (3, 20000)}
 CELLS = ["%s:%s:%s" % cell for cell in itertools.product(WAYS, SHORTAGES, FLOODS)
          if cell[2] != "group" or WAYS[cell[0]].reaches_group]
 SHARES = 61
-# Faults that are not mended: the cells, the rule and what it may report there, and a cell that shows it.
-# All else holds in these cells, too. test_stress_an_open_fault_is_still_there fails when one is mended.
-OPEN_FAULTS = {
-    "small messages from another region keep a quiet user's from a journal that is nearly full": (
-        ("region:full-journal:small",), {"quiet": {"delivery"}, "recovery": {"history"}},
-        "region:full-journal:small"),
-}
 
 
 class QuietUsers:
@@ -212,22 +204,10 @@ def play(way, shortage, amount, *settings):
         return {rule: seen for rule, seen in faults.items() if seen}
 
 
-def faults_of(cell):
+def check(cell):
     way, shortage, flood = cell.split(":")
     faults = play(WAYS[way], SHORTAGES[shortage], FLOODS[flood])
     print(faults or "ok")
-    return pairs(faults)
-
-
-def pairs(rules):
-    return {(rule, what) for rule, seen in rules.items() for what in seen}
-
-
-def check(cell):
-    faults = faults_of(cell)
-    for patterns, rules, _ in OPEN_FAULTS.values():
-        if any(fnmatch.fnmatch(cell, pattern) for pattern in patterns):
-            faults -= pairs(rules)
     assert not faults
 
 
@@ -247,13 +227,6 @@ def test_a_share_of_the_table(cell):
     pytest.param(c, marks=pytest.mark.simulated(only=True, part=c.partition(":")[0])) for c in CELLS])
 def test_stress_the_whole_table(cell):
     check(cell)
-
-
-@pytest.mark.heavy
-@pytest.mark.parametrize("fault", OPEN_FAULTS)
-def test_stress_an_open_fault_is_still_there(fault):
-    _, rules, cell = OPEN_FAULTS[fault]
-    assert faults_of(cell) & pairs(rules)
 
 
 # ---- the table is complete ----------------------------------------------------------------------

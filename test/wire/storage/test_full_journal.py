@@ -18,15 +18,29 @@ def is_refusal(e):
     return e.get("type") == "error" and any(name(x) == "resource-constraint" for x in e.iter())
 
 
-def fill(sm, server):
-    """Returns the client whose unacknowledged messages fill the journal."""
-    keeper = forgetful(sm, server)
-    sender = sm(keeper.account, server).login()
+def flood(sm, server, account, keeper, count):
+    """Returns how many of the messages are refused."""
+    sender = sm(account, server).login()
     sender.enable()
+    for _ in range(count):
+        sender.message(keeper.bare, "x" * 2000)
+    return sum(map(is_refusal, sender.settle(keeper.bare)))
+
+
+def fill_alone(sm, server):
+    """Returns the client whose unacknowledged messages take all that the journal gives to one sender."""
+    keeper = forgetful(sm, server)
     for _ in range(2):       # the journal may still move records in between
-        for _ in range(200):
-            sender.message(keeper.bare, "x" * 2000)
-        assert any(map(is_refusal, sender.settle(keeper.bare)))
+        assert flood(sm, server, keeper.account, keeper, 200)
+        time.sleep(1)
+    return keeper
+
+
+def fill(sm, server):
+    """Others then take the rest."""
+    keeper = fill_alone(sm, server)
+    for _ in range(2):
+        assert any(flood(sm, server, server.account(), keeper, 4) == 4 for _ in range(60))
         time.sleep(1)
     return keeper
 
@@ -35,6 +49,15 @@ def small_server(make_server, **plugins):
     server = make_server({"host_types": {"people": {"plugins": plugins}}}, start=False)
     server.config["storage"]["journal"] = SMALL
     return server.start()
+
+
+def test_one_sender_leaves_room_for_others(make_server, sm, connect):
+    server = small_server(make_server)
+    ann, bob = forgetful(sm, server), connect(server.account(), server=server, presence="")
+    fill_alone(sm, server)
+    ann.message(bob.bare, TEXT)
+    assert not any(map(is_refusal, ann.settle(bob.bare)))
+    assert text(bob.until(lambda e: name(e) == "message"), "body") == TEXT
 
 
 @pytest.mark.parametrize("end", ["crash", "room"])
