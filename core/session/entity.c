@@ -16,7 +16,6 @@
 #include "session/delivered.h"
 #include "session/parcel.h"
 #include "session/tables.h"
-#include "store/admission.h"
 #include "base/ban.h"
 
 #define TURN_PARCELS 100               /* that waited, handed on in one turn: others want theirs, too */
@@ -155,17 +154,14 @@ static struct mk_list *queue_for(struct mk_entity *e, struct mk_parcel *p)
 	mk_cause_add(p->cause, MK_PENDING_PARCEL);
 	/* Presence and answers are shared by many, or the result of work that was admitted. */
 	if (s != NULL && (s->match & (MK_M_MESSAGE | MK_M_IQ) || p->session != NULL))
-		p->held_note = mk_admission_note_held(p->cause != 0 ? p->cause : mk_payer_of(s->from),
-			mk_stanza_bytes(s));
+		mk_parcel_note_held(p);
 	return e->queue;
 }
 
 static void note_dequeued(struct mk_parcel *p)
 {
 	mk_cause_remove(p->cause, MK_PENDING_PARCEL);
-	if (p->held_note != 0)
-		mk_admission_note_released(p->held_note);
-	p->held_note = 0;
+	mk_parcel_note_released(p);
 }
 
 void mk_entity_queue(struct mk_entity *e, struct mk_parcel *p)

@@ -11,6 +11,7 @@
 #include "loop/gather.h"
 #include "session/busy.h"
 #include "session/tables.h"
+#include "store/admission.h"
 #include "base/ban.h"
 
 #define FREE_MAX 8192                  /* 1.4 MB a thread at most: a turn of a room with many
@@ -54,9 +55,24 @@ uint64_t mk_payer_of(const struct mk_jid *from)
 	return mk_domain_of(from) != NULL ? from->bare_hash : mk_hash_str(mk_jid_domain(from));
 }
 
+void mk_parcel_note_held(struct mk_parcel *p)
+{
+	mk_parcel_note_released(p);
+	p->held_note = mk_admission_note_held(p->cause != 0 ? p->cause : mk_payer_of(p->stanza->from),
+		mk_stanza_bytes(p->stanza));
+}
+
+void mk_parcel_note_released(struct mk_parcel *p)
+{
+	if (MK_UNLIKELY(p->held_note != 0))
+		mk_admission_note_released(p->held_note);
+	p->held_note = 0;
+}
+
 void mk_parcel_free(struct mk_parcel *p)
 {
 	mk_parcel_weigh(p, 0);
+	mk_parcel_note_released(p);
 	if (p->stanza != NULL)
 		mk_stanza_unref(&p->stanza);
 	if (p->to != NULL)
@@ -127,20 +143,25 @@ static void post(struct mk_parcel *p)
 		mk_worker_post_batched(p->dest.worker, &p->msg);
 }
 
-/* No account's window of pending work limits the messages of components and other servers. */
-static void weigh_if_large(struct mk_parcel *p)
+/* No account's window of pending work limits the messages of components and other servers. Those may be read
+ * faster than the recipient's worker takes them. */
+static void count_without_account(struct mk_parcel *p)
 {
 	const struct mk_stanza *s = p->stanza;
 
-	if (s != NULL && s->kind == MK_MESSAGE && !(s->flags & MK_STANZA_FANOUT) && p->weight == 0 &&
-	    mk_stanza_bytes(s) >= MK_PARCEL_LARGE)
+	if (s == NULL || s->kind != MK_MESSAGE || (s->flags & MK_STANZA_FANOUT) || p->weight != 0)
+		return;
+	if (mk_stanza_bytes(s) >= MK_PARCEL_LARGE)
 		mk_parcel_weigh(p, (uint32_t)mk_stanza_bytes(s));
+	if (p->dest.away == NULL && p->dest.worker != mk_self && s->from != NULL &&
+	    mk_domain_of(s->from) == NULL)
+		mk_parcel_note_held(p);
 }
 
 void mk_parcel_send(struct mk_parcel *p)
 {
 	if (p->cause == 0)
-		weigh_if_large(p);
+		count_without_account(p);
 	if (MK_UNLIKELY(p->dest.away != NULL)) {
 		p->dest.away->take(p->dest.away, p);
 	} else if (p->dest.worker == mk_self) {
@@ -187,6 +208,7 @@ void mk_parcel_run(struct mk_parcel *p)
 	uint64_t previous = mk_cause_swap(p->cause);
 	unsigned made = mk_fan_out;
 
+	mk_parcel_note_released(p);
 	if (MK_UNLIKELY(mk_is_watched()))
 		run_watched(p);
 	else

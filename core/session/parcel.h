@@ -82,6 +82,9 @@ int64_t mk_parcels_weight(void);
 /* Who is charged for a waiting stanza with this 'from', if no account has caused it: an account of ours, or
  * else the whole domain. from may be NULL. */
 uint64_t mk_payer_of(const struct mk_jid *from);
+/* Charges p's stanza to its sender while it waits, until the second call (store/admission.h). */
+void mk_parcel_note_held(struct mk_parcel *p);
+void mk_parcel_note_released(struct mk_parcel *p);
 /* From this size on, mk_parcel_send weighs a message that no account has caused. */
 #define MK_PARCEL_LARGE (8 << 10)
 /* Call this when p goes to another node: makes the completion of the stanza being handled (mk_handled)

@@ -9,8 +9,8 @@
  * From half of its limit on the queue is crowded, and what each sender adds is counted. Those who stay within
  * a small share may use a reserve beyond the limit.
  *
- * Stanzas that wait for a held entity or in a fan-out have no rows yet. They are counted by themselves, and
- * whoever has more than a share of them waits while there are many.
+ * Stanzas that wait for a held entity, for another worker or in a fan-out have no rows yet. They are counted
+ * by themselves, and whoever has more than a share of them waits while there are many.
  *
  * A sender is any number, such as the hash of an account. Any thread, unless a function says otherwise.
  */
