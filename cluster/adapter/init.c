@@ -180,13 +180,13 @@ static void mk_adapter_stop(bool is_replaced)
 
 static void mk_adapter_worker_fini(void)
 {
-	/* Messages and jobs that ran after mk_adapter_stop may have queued frames or other work. */
+	mk_flush_worker_fini();
+	mk_locks_worker_fini();
+	/* Their answers, and what ran after mk_adapter_stop, may have queued frames or other work. */
 	if (is_open)
 		mk_adapter_forward_stop(mk_self, NULL);
 	mk_proxies_worker_fini();
 	mk_withheld_worker_fini();
-	mk_flush_worker_fini();
-	mk_locks_worker_fini();
 }
 
 static bool mk_adapter_is_at_rest(void)
