@@ -18,7 +18,9 @@ from phone_servers import Meerkat
 
 Costs = dict[str, float]
 
-SECONDS, IDLE_SECONDS = 10, 3
+SECONDS, IDLE_SECONDS, PATIENCE = 10, 3, 10
+# For so long after a join, each batch of rows first waits for the other nodes (cluster/FAILOVER.md).
+HANDOVER_SECONDS = 3 * PATIENCE
 # Each frame between nodes gets its header from one of these functions.
 FRAME_WRITERS = "mk_frame_head", "mk_frame_begin"
 # The step, and how often each node's people do it in a second.
@@ -77,7 +79,7 @@ def counted(servers: Sequence[Meerkat], database: Database, work: Callable[[], o
 def configure(server: Meerkat, workers: int) -> None:
     server.config["server"].update(watchdog="1m", io_uring=False, workers=workers)
     if "cluster" in server.config:
-        server.config["cluster"]["patience"] = 10
+        server.config["cluster"]["patience"] = PATIENCE
     callgrind.enable(server, from_start=False)
 
 
@@ -98,8 +100,11 @@ def measure(build: str, database: Database, nodes: int, kinds: Sequence[str],
         phases += [resume_phase(nodes), *(message_phase("resumed_" + kind, kind, nodes) for kind in kinds)]
     with phone_cluster.running(build, database, nodes, lambda s: configure(s, workers)) as servers, \
             phone_cluster.phones(servers, people_of(nodes), *phases) as phones:
+        joined = time.monotonic()
         phones.run_phase()
         phones.run_phase()
+        if nodes > 1:
+            time.sleep(max(0, joined + HANDOVER_SECONDS - time.monotonic()))
         for server in servers:
             callgrind.begin(server)
         phones.run_phase()
