@@ -22,6 +22,8 @@ def s(make_server):
 
 def shown(s, *words):
     """The answer of a dry run, which a second one repeats."""
+    # An event has a row until the webhook has taken it.
+    until(lambda: "event_waiting" not in s.ctl(*words, "--dry-run").stdout)
     first = s.ctl_json(*words, "--dry-run")
     assert s.ctl_json(*words, "--dry-run") == first
     return first[0]
