@@ -5,7 +5,7 @@ sqlite_sources = storage/sqlite/append.c storage/sqlite/conn.c storage/sqlite/op
 	storage/sql/fts5.c storage/sql/fts5.h storage/sqlite/admin.c storage/sqlite/btree.c storage/sqlite/btree.h \
 	storage/sqlite/checksum.c storage/sqlite/checksum.h storage/sqlite/dump.c storage/sqlite/space.c \
 	storage/sqlite/space.h storage/sqlite/vfs.c storage/sqlite/vfs.h storage/sqlite/checkpoint.c \
-	storage/sqlite/filter_index.c storage/sqlite/search.c
+	storage/sqlite/filter_index.c storage/sqlite/search.c storage/sqlite/holes.c
 
 plugin_PROGRAMS += modules/sqlite.so
 modules_sqlite_so_SOURCES = $(sqlite_sources)

@@ -9,6 +9,7 @@
 
 #define ADD_CHECKSUMS "run `meerkatctl storage add-checksums`"
 #define TURNED_OFF    "another program has written to the database, which has turned its checksums off"
+#define STUCK_BYTES   (8 << 20)
 
 void admin_opened(struct mk_backend_db *db)
 {
@@ -88,6 +89,13 @@ static void health(struct mk_inst *i, struct mk_check *check, struct mk_store *)
 
 	if (db == NULL)
 		return;
+	int64_t stuck = db->sweeper.stuck_bytes;
+
+	if (stuck >= STUCK_BYTES && !space_has_room(db, stuck))
+		mk_check_report(check, MK_CHECK_WARNING, "sqlite", db->path,
+			"free other space on the disk, or enlarge it",
+			"has %lld MB of unused space that only the database can use",
+			(long long)(stuck >> 20));
 	if (db->reported_damage != 0)
 		mk_check_report(check, MK_CHECK_ERROR, "sqlite", db->path, DAMAGE_ADVICE, "is damaged");
 	else if (db->reported_repair != 0)

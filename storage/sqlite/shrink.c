@@ -4,7 +4,8 @@
  * SQLite reuses the pages of deleted rows, but never makes the file smaller by itself. A file with
  * auto_vacuum = INCREMENTAL can be shortened a few pages at a time. That mode makes each insertion dearer,
  * so a file gets it only when it first has much to give back. It has to be rewritten once for that, and no
- * other write runs meanwhile. Runs on the thread of sweep.c.
+ * other write runs meanwhile. If that would take too long, or the disk has no room for it, the file gets
+ * holes instead (holes.c). Runs on the thread of sweep.c.
  */
 #include "damage.h"
 #include "space.h"
@@ -16,45 +17,57 @@
 #define BUSY_BYTES (64 << 20)          /* for less, no writer is made to wait   */
 #define INCREMENTAL 2
 
-/* The file gets shorter when the log is copied back. A reader may prevent that; nobody waits for it. */
+/* The file gets shorter when the log is copied back. */
 static enum mk_store_status truncate_files(struct mk_backend_conn *c)
 {
-	int rc;
+	enum mk_store_status s = space_empty_wal(c);
 
-	sqlite3_busy_timeout(c->h, 0);
-	rc = sqlite3_wal_checkpoint_v2(c->h, NULL, space_checkpoint_mode(c->db), NULL, NULL);
-	sqlite3_busy_timeout(c->h, (int)c->db->busy_timeout);
-	if ((rc & 0xff) == SQLITE_BUSY)
-		return MK_STORE_CONFLICT;
-	c->db->sweeper.is_shrinking = false;
-	return rc == SQLITE_OK ? MK_STORE_NOTFOUND : status_of(c, rc);
+	c->db->sweeper.is_shrinking = s == MK_STORE_CONFLICT;
+	return s == MK_STORE_OK ? MK_STORE_NOTFOUND : s;
 }
 
-static enum mk_store_status rewrite(struct mk_backend_conn *c, int64_t used, int64_t unused)
+/* The most that a rewrite of so much data overwrites. */
+static int64_t overwritten(int64_t used) { return used + used / 8; }
+
+static bool can_rewrite(struct mk_backend_db *db, int64_t used)
+{
+	return !db->sweeper.keeps_file && used <= db->max_rewrite && space_has_room(db, used) &&
+		!space_has_hole(db, overwritten(used));
+}
+
+static enum mk_store_status rewrite(struct mk_backend_conn *c, int64_t unused)
 {
 	struct mk_backend_db *db = c->db;
-	int rc;
 
-	if (db->sweeper.keeps_file)
-		return MK_STORE_NOTFOUND;
-	if (used > db->max_rewrite) {
-		db->sweeper.keeps_file = true;
-		mk_log(db->inst, MK_NOTICE,
-			"the file can give space back only after a rewrite; raise max_rewrite",
-			"file=%s used=%lld unused=%lld", db->path, (long long)used, (long long)unused);
-		return MK_STORE_NOTFOUND;
-	}
-	if (!space_has_room(db, used))
-		return MK_STORE_NOTFOUND;
 	space_recycle(c);
-	rc = conn_exec(c, "PRAGMA auto_vacuum = INCREMENTAL; VACUUM");
+	int rc = conn_exec(c, "PRAGMA auto_vacuum = INCREMENTAL; VACUUM");
 	/* On a full disk each attempt would fill it again. */
 	db->sweeper.keeps_file = rc != SQLITE_OK && (rc & 0xff) != SQLITE_BUSY;
 	db->sweeper.is_shrinking = rc == SQLITE_OK;
 	if (rc == SQLITE_OK)
 		mk_log(db->inst, MK_NOTICE, "the file was rewritten to give space back",
 			"file=%s unused=%lld", db->path, (long long)unused);
-	return status_of(c, rc);
+	enum mk_store_status s = status_of(c, rc);
+
+	return db->sweeper.keeps_file ? MK_STORE_CONFLICT : s;
+}
+
+/* Pages that were freed since the last pass are worth another sooner if the disk is short of space. */
+static enum mk_store_status punch(struct mk_backend_conn *c, int64_t all, int64_t unused, int64_t size)
+{
+	struct mk_backend_db *db = c->db;
+	struct sweeper *w = &db->sweeper;
+	int64_t freed = unused - w->unused_punched, used = (all - unused) * size;
+
+	w->stuck_bytes = space_allocated(db) - used;
+	if (db->reported_damage != 0 || (w->trunks_punched == 0 &&
+	    (freed * size < FREE_BYTES || (freed < all / FREE_SHARE && space_has_room(db, BUSY_BYTES)))))
+		return MK_STORE_NOTFOUND;
+	enum mk_store_status s = holes_step(c, overwritten(used < db->max_rewrite ? used : db->max_rewrite));
+
+	if (s == MK_STORE_OK && w->trunks_punched == 0)
+		w->unused_punched = unused;
+	return s;
 }
 
 static enum mk_store_status shorten(struct mk_backend_conn *c)
@@ -74,16 +87,20 @@ static enum mk_store_status shrink(struct mk_backend_conn *c)
 	int64_t unused = conn_ask(c, "PRAGMA freelist_count"), all = conn_ask(c, "PRAGMA page_count"),
 		size = conn_ask(c, "PRAGMA page_size");
 	bool is_incremental = conn_ask(c, "PRAGMA auto_vacuum") == INCREMENTAL;
-	bool is_busy = w->changes != sqlite3_total_changes(c->h);
+	bool is_busy = w->changes != sqlite3_total_changes(c->h), is_little = unused < all / FREE_SHARE;
 
 	w->changes = sqlite3_total_changes(c->h);
-	if (!w->is_shrinking && (unused * size < FREE_BYTES || unused < all / FREE_SHARE))
+	w->stuck_bytes = 0;
+	w->unused_punched = unused < w->unused_punched ? unused : w->unused_punched;
+	c->db->has_holes = space_has_hole(c->db, INT64_MAX);
+	if (!w->is_shrinking && (unused * size < FREE_BYTES || (is_little && !c->db->has_holes)))
 		return MK_STORE_NOTFOUND;
 	/* A queue that has drained leaves such pages, and soon needs them again. */
 	if (!w->is_shrinking && is_busy && unused * size < BUSY_BYTES && space_has_room(c->db, BUSY_BYTES))
 		return MK_STORE_CONFLICT;
 	if (!is_incremental)
-		return rewrite(c, (all - unused) * size, unused * size);
+		return !is_little && can_rewrite(c->db, (all - unused) * size) ? rewrite(c, unused * size)
+			: punch(c, all, unused, size);
 	w->is_shrinking = true;
 	return unused > 0 ? shorten(c) : truncate_files(c);
 }

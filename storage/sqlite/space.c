@@ -67,6 +67,7 @@ void space_open(struct mk_backend_db *db)
 	struct path p;
 
 	db->fd = open(db->path, O_RDWR | O_CLOEXEC);
+	db->has_holes = space_has_hole(db, INT64_MAX);
 	/* It may belong to another user, who has run a restore. */
 	if (access(beside(db, "-reserve", &p), W_OK) < 0 || !space_has_room(db, 2 * WAL_BYTES))
 		unlink(p.z);
@@ -84,13 +85,26 @@ void space_close(struct mk_backend_db *db)
 		allocate(p.z, O_CREAT, bytes);
 }
 
+bool space_take(struct mk_backend_db *db, int64_t at, int64_t bytes)
+{
+	return fallocate(db->fd, FALLOC_FL_KEEP_SIZE, at, bytes) == 0 || (errno != ENOSPC && errno != EDQUOT);
+}
+
 bool space_grow(struct mk_backend_db *db, int64_t size)
 {
 	int64_t end = lseek(db->fd, 0, SEEK_END);
 
-	return end < 0 || size <= end || fallocate(db->fd, FALLOC_FL_KEEP_SIZE, end, size - end) == 0 ||
-	       (errno != ENOSPC && errno != EDQUOT);
+	return end < 0 || size <= end || space_take(db, end, size - end);
 }
+
+bool space_has_hole(struct mk_backend_db *db, int64_t before)
+{
+	int64_t end = lseek(db->fd, 0, SEEK_END), hole = lseek(db->fd, 0, SEEK_HOLE);
+
+	return hole >= 0 && hole < end && hole < before;
+}
+
+int64_t space_allocated(struct mk_backend_db *db) { return allocated(db->path); }
 
 bool space_has_room(struct mk_backend_db *db, int64_t bytes)
 {
@@ -100,7 +114,8 @@ bool space_has_room(struct mk_backend_db *db, int64_t bytes)
 	       (int64_t)(fs.f_bavail * fs.f_frsize) + WAL_BYTES >= bytes + bytes / 8;
 }
 
-int space_checkpoint_mode(struct mk_backend_db *db)
+/* On a full disk the WAL keeps its first blocks, which somebody else could take. */
+static int checkpoint_mode(struct mk_backend_db *db)
 {
 	struct path p;
 
@@ -108,10 +123,18 @@ int space_checkpoint_mode(struct mk_backend_db *db)
 		? SQLITE_CHECKPOINT_TRUNCATE : SQLITE_CHECKPOINT_RESTART;
 }
 
+enum mk_store_status space_empty_wal(struct mk_backend_conn *writer)
+{
+	sqlite3_busy_timeout(writer->h, 0);
+	int rc = sqlite3_wal_checkpoint_v2(writer->h, NULL, checkpoint_mode(writer->db), NULL, NULL);
+	sqlite3_busy_timeout(writer->h, (int)writer->db->busy_timeout);
+	return (rc & 0xff) == SQLITE_BUSY ? MK_STORE_CONFLICT : status_of(writer, rc);
+}
+
 void space_recycle(struct mk_backend_conn *writer)
 {
 	struct mk_backend_db *db = writer->db;
-	int mode = space_checkpoint_mode(db);
+	int mode = checkpoint_mode(db);
 
 	if (writer->h != NULL) {
 		sqlite3_busy_timeout(writer->h, READERS_MS);

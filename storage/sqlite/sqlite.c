@@ -244,7 +244,7 @@ static const struct mk_conf_item items[] = {
 		"which takes longer the more of it there is."),
 	MK_CONF_FIELD(struct sqlite_conf, max_rewrite, int64_t, MK_CONF_SIZE, 0, "256MB", "0..1TB",
 		"The file is rewritten once, when it first has much unused space to give back, if its "
-		"data is no larger than this. Writes wait meanwhile."),
+		"data is no larger than this. Writes wait meanwhile. A larger file gets holes instead."),
 	{ 0 }
 };
 static const struct mk_conf_schema schema = MK_CONF_SCHEMA(struct sqlite_conf, items);

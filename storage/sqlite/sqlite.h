@@ -81,6 +81,9 @@ struct sweeper {
 	_Atomic bool was_written;      /* since shrink.c has looked             */
 	bool is_shrinking, keeps_file; /* of shrink.c; keeps_file: no rewrite is tried */
 	int changes;                   /* of the writer, when shrink.c last looked */
+	int64_t unused_punched;        /* the fewest free pages since holes.c ended a pass */
+	uint32_t trunks_punched;       /* of the freelist, in that pass; 0: none is under way */
+	_Atomic int64_t stuck_bytes;   /* free pages that still take space on the disk */
 };
 
 struct mk_backend_db {
@@ -88,6 +91,7 @@ struct mk_backend_db {
 	struct mk_inst *inst;
 	char *path;
 	int fd;                        /* of space.c; closing it drops SQLite's locks */
+	_Atomic bool has_holes;        /* see holes.c                           */
 	int synchronous;
 	int64_t busy_timeout, cache, mmap, max_rewrite, page_size;
 	pthread_mutex_t lock;          /* of the waiting requests               */
@@ -192,6 +196,12 @@ void sweep_written(struct mk_backend_db *db);
 /* A request that is_outside. OK: there are more steps. NOTFOUND: nothing is to be done. CONFLICT: call
  * again later. It also refills the reserve, and retries the rows that are set aside. */
 enum mk_store_status shrink_step(struct mk_backend_conn *c, struct request *r);
+
+/* ---- holes.c --------------------------------------------------------------- */
+
+/* On the writer, outside a transaction: a short step over the free pages that lie behind the first `from`
+ * bytes. CONFLICT: call again later. */
+enum mk_store_status holes_step(struct mk_backend_conn *c, int64_t from);
 
 /* ---- append.c -------------------------------------------------------------- */
 

@@ -203,13 +203,15 @@ static int write_bytes(struct file *f, const void *from, int n, int64_t at)
 /* A commit fails unless the database has room for it. Otherwise no checkpoint could ever empty the WAL. */
 static int write_frame_header(struct file *f, const uint8_t *header, int64_t at)
 {
-	int64_t size = (int64_t)get32(header + FRAME_COMMIT) * f->database->page_size;
+	int64_t page = f->database->page_size, size = get32(header + FRAME_COMMIT) * page;
 
 	if (size > f->database->allocated) {
 		if (!space_grow(f->database->db, size))
 			return SQLITE_FULL;
 		f->database->allocated = size;
 	}
+	if (f->database->db->has_holes && !space_take(f->database->db, (get32(header) - 1) * page, page))
+		return SQLITE_FULL;
 	if (get32(header + FRAME_COMMIT) != 0)
 		f->database->pages = get32(header + FRAME_COMMIT);
 	f->next_page = get32(header);
@@ -352,6 +354,11 @@ int vfs_open(struct mk_backend_conn *c, int flags)
 enum checksums vfs_checksums(struct mk_backend_conn *c)
 {
 	return file_of(c)->checksums;
+}
+
+bool vfs_read(struct mk_backend_conn *c, uint32_t number, uint8_t *page, int size)
+{
+	return read_page(file_of(c), page, size, (int64_t)(number - 1) * size) == SQLITE_OK;
 }
 
 int vfs_add_checksums(struct mk_backend_conn *c)

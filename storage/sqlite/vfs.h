@@ -26,5 +26,7 @@ enum checksums vfs_checksums(struct mk_backend_conn *c);
 /* Rewrites every page in one transaction, so a crash leaves the old file or the new one. Returns SQLite's
  * code. Close c after a failure. */
 int vfs_add_checksums(struct mk_backend_conn *c);
+/* A page of the database file itself, whatever the WAL has. False also if it is damaged. */
+bool vfs_read(struct mk_backend_conn *c, uint32_t number, uint8_t *page, int size);
 
 #endif

@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import shutil
 import subprocess
 import time
 
@@ -81,6 +82,30 @@ def test_the_server_starts_frees_space_and_recovers(on_small_disk, connect, end,
         s.ctl(*(command % account.jid).split())
     chat(s, connect, 60, LARGE)
     assert len(archived(s, connect, s.dora)) == 60
+
+
+@pytest.mark.parametrize("max_rewrite", ["256MB", "0"], ids=["no room for a rewrite", "too large for one"])
+def test_a_purge_gives_the_space_back_to_the_disk(on_small_disk, connect, max_rewrite):
+    s = with_archive(on_small_disk, connect, 2 * MESSAGES)
+    chat(s, connect, 100, LARGE)
+    s.config["storage"]["backends"]["sqlite"]["max_rewrite"] = max_rewrite
+    s.restart()
+    take_all_space(s.disk)
+    for account in (s.anna, s.bert):
+        s.ctl("mam", "purge", account.jid, "0")
+    eventually(lambda: shutil.disk_usage(s.disk).free > 8 << 20)
+    # New rows go into the holes, for as long as the disk has room.
+    s.restart()
+    chat(s, connect, 60, LARGE)
+    assert len(archived(s, connect, s.dora)) == 160
+    take_all_space(s.disk)
+    chat(s, connect, 40, LARGE)
+    s.kill()
+    os.unlink(s.disk + "/filler")
+    s.start()
+    assert len(archived(s, connect, s.dora)) == 200
+    s.ctl("backup", s.path("after"))
+    assert "damaged" not in s.log()
 
 
 def test_a_lower_quota_is_applied(on_small_disk, connect):
