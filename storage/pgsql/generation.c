@@ -39,7 +39,8 @@ const char *generation_why_standby(struct mk_backend_conn *c)
 
 	generation_begin(c);
 	trip_text(c, "SELECT pg_is_in_recovery() OR EXISTS (SELECT 1 FROM pg_catalog.pg_stat_subscription "
-		"WHERE pid IS NOT NULL)", 0, NULL);
+		"w JOIN pg_catalog.pg_subscription s ON s.oid = w.subid JOIN pg_catalog.pg_database d "
+		"ON d.oid = s.subdbid WHERE w.pid IS NOT NULL AND d.datname = current_database())", 0, NULL);
 	if (trip_end(c, END_READS, read_flag, &replicates) != MK_STORE_OK)
 		return "and does not tell whether it is a standby";
 	return replicates ? "and is a standby" : NULL;

@@ -5,6 +5,7 @@ MEERKAT_TEST_STORAGE=mysql tries MariaDB.
 
 import contextlib
 import itertools
+import subprocess
 
 import pytest
 
@@ -202,6 +203,35 @@ def test_the_last_primary_is_not_read_once_it_replicates(db, site):
         db.sql("SELECT pg_promote()")
     set_read_only(db, False)
     until(lambda: writes(s), 30)
+
+
+@pytest.mark.outside("starts PostgreSQL")
+@pytest.mark.parametrize("subscriber", ["elsewhere", "postgres"])
+def test_only_a_subscription_of_its_own_database_makes_a_standby(make_server, subscriber):
+    with contextlib.closing(database.of("pgsql", settings=["wal_level=logical"])) as db:
+        def run(name, sql):
+            subprocess.run([*db.psql_words("-c", sql)[:-1], name], check=True, capture_output=True)
+        s = make_server({"storage": {"default": "pgsql", "backends": {"pgsql": db.settings_for("own")}}})
+        s.account()
+        for name in "source", "elsewhere":
+            db.sql("CREATE DATABASE " + name)
+        run("source", "CREATE PUBLICATION nothing")
+        run("source", "SELECT pg_create_logical_replication_slot('copy', 'pgoutput')")
+        source = "host=%s port=%d dbname=source user=%s" % (db.folder, db.port, db.sql("SELECT user"))
+        run(subscriber, "CREATE SUBSCRIPTION copy CONNECTION '%s' PUBLICATION nothing "
+                        "WITH (create_slot = false)" % source)
+        until(lambda: db.sql("SELECT count(pid) FROM pg_stat_subscription") == "1", 30)
+        db.sql("ALTER SYSTEM SET default_transaction_read_only = on")
+        db.sql("SELECT pg_reload_conf()")
+        if subscriber == "postgres":
+            is_refused(s, "is a standby")
+        else:
+            until(lambda: not writes(s) and reads(s), 30)
+            assert "is a standby" not in s.log()
+        db.sql("ALTER SYSTEM RESET default_transaction_read_only")
+        db.sql("SELECT pg_reload_conf()")
+        until(lambda: writes(s), 30)
+        s.stop()
 
 
 @pytest.mark.outside("starts MariaDB")
