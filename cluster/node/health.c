@@ -3,10 +3,25 @@
  */
 #include "cluster/node/health.h"
 
+#include <meerkat/lease.h>
+#include "cluster/node/id.h"
 #include "cluster/node/inner.h"
 #include "cluster/node/proof.h"
 #include "cluster/settings/settings.h"
+#include "store/store.h"
 #include "base/ban.h"
+
+/* The failure detector remembers a node for longer. A paused node must not wait for the database. */
+static bool is_forgotten(const struct mk_node_seen *n)
+{
+	if (n->state == MK_MEMBER_SUSPECT || mk_server_is_paused())
+		return false;
+	struct mk_store *st = mk_store_new();
+	bool is = mk_node_id_is_forgotten(st, n->name);
+
+	mk_store_free(&st);
+	return is;
+}
 
 static void report_peer(struct mk_check *c, const struct mk_node_seen *n)
 {
@@ -18,7 +33,7 @@ static void report_peer(struct mk_check *c, const struct mk_node_seen *n)
 			"see its log; it has to reach the database and all members", "is not a member yet");
 	else if (n->state == MK_MEMBER_ALIVE)
 		mk_check_report(c, MK_CHECK_OK, "cluster", n->name, NULL, "is alive");
-	else if (n->state == MK_MEMBER_LEFT)
+	else if (n->state == MK_MEMBER_LEFT || is_forgotten(n))
 		mk_check_report(c, MK_CHECK_SKIPPED, "cluster", n->name, NULL, "has stopped, or has left");
 	else
 		mk_check_report(c, n->state == MK_MEMBER_SUSPECT ? MK_CHECK_WARNING : MK_CHECK_ERROR,

@@ -87,6 +87,18 @@ int mk_node_id_count(struct mk_store *st)
 	return n;
 }
 
+bool mk_node_id_is_forgotten(struct mk_store *st, const char *name)
+{
+	struct mk_rows rows;
+
+	if (read_all(st, &rows) != MK_STORE_OK)
+		return false;
+	for (uint32_t k = 0; k < rows.n; k++)
+		if (rows.row[k].v[1].as.i >= 0 && mk_str_eqz(mk_value_str(&rows.row[k].v[2]), name))
+			return false;
+	return true;
+}
+
 /* Reads a value of n bytes. If there is none yet, stores own. */
 static int agree_on(struct mk_store *st, int number, size_t n, const uint8_t *own, uint8_t *out)
 {

@@ -35,6 +35,8 @@ int mk_node_cluster_id(struct mk_store *st, uint8_t id_out[MK_CLUSTER_ID]);
 int mk_node_shared_secret(struct mk_store *st, const uint8_t own[MK_SECRET_LEN], uint8_t out[MK_SECRET_LEN]);
 /* Frees the name's id for another name. 0, -MK_ENOENT, -MK_EAGAIN. */
 int mk_node_id_forget(struct mk_store *st, const char *name);
+/* False also if storage can't be read. */
+bool mk_node_id_is_forgotten(struct mk_store *st, const char *name);
 
 /* A note is a text for one scope and one node's name. Returns it in the arena of st, "" if there is none, or
  * NULL if it can't be read. version_out may be NULL. */

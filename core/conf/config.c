@@ -595,11 +595,11 @@ static bool is_place_for_clients(const char *text)
 	return n != 0 && n <= 253 && (text[n] == '\0' || (strrchr(text, ':') == text + n && is_place(text)));
 }
 
-/* Other settings, such as patience, may be there before `cluster join` makes the server a node. */
+/* Other settings, such as the secret, may be there before `cluster join` makes the server a node. */
 static bool describes_node(const struct mk_node *cluster)
 {
 	static const char *const keys[] = { "name", "address", "public_address", "seeds", "seeds_file", "ca",
-		"certificate", "key", "secret", "secret_before" };
+		"certificate", "key" };
 
 	for (size_t i = 0; i < sizeof keys / sizeof *keys; i++)
 		if (mk_node_get(cluster, keys[i]) != NULL)

@@ -1,6 +1,7 @@
 """Nodes of a cluster, as processes: they find each other, and see who is gone."""
 
 import base64
+import contextlib
 import os
 import shutil
 import socket
@@ -74,6 +75,20 @@ def test_a_killed_node_is_seen_and_comes_back_without_a_seed(three):
     for s in three[1], three[2]:
         until_sees(s, a="alive")
     until_sees(three[0], b="alive", c="alive")
+
+
+def test_a_forgotten_node_is_no_alarm_on_any_node():
+    def alarms(s):
+        return [r["subject"] for r in s.command("check", local=True)["rows"]
+                if r["check"] == "cluster" and r["status"] == "error"]
+    with contextlib.closing(Nodes(3, detector=True)) as n:
+        a, b, c = n.start()
+        c.kill()
+        for s in a, b:
+            until_sees(s, c="unreachable")
+            assert alarms(s) == ["c"]
+        a.ctl("cluster", "forget", "c")
+        assert alarms(a) == alarms(b) == []
 
 
 def test_a_node_that_stands_still_is_taken_over_and_rejoins(three):
@@ -177,6 +192,11 @@ def test_nodes_with_other_storage_are_another_cluster(some):
     s.start()
     s.wait_log("it uses other storage")
     assert states(n[0]) == {"a": "here"}
+
+
+def test_a_server_that_has_the_clusters_secret_is_no_node_until_it_joins(make_server):
+    s = make_server({"cluster": {"secret": "the secret after a rotation", "secret_before": "b" * 16}})
+    assert "no node of a cluster" in s.ctl("cluster", "status", check=False).stderr
 
 
 def test_a_token_makes_a_node(some):
