@@ -6,6 +6,7 @@
 #include "db.h"
 
 #include <mysqld_error.h>
+#include <meerkat/secret.h>
 
 #include "../../plugins/lib/mariadb/mariadb.h"
 
@@ -31,8 +32,10 @@ static struct db *open_it(struct mk_arena *a, const struct db_conf *c, const cha
 	if (r == 0 && mysql_autocommit(d->h, 1) == 0)
 		return d;
 	*why_out = refusal != NULL ? refusal : mk_arena_strdup(a, mysql_error(d->h));
+	bool is_refused = d->h != NULL && !mariadb_is_lost(mysql_errno(d->h));
+
 	close_it(d);
-	return NULL;
+	return is_refused && mk_secret_reread(c->password) ? open_it(a, c, why_out) : NULL;
 }
 
 /* Copies the fetched row. `got` has no buffers, and gives only the lengths. */

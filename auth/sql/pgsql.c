@@ -9,6 +9,7 @@
 
 #include <libpq-fe.h>
 #include <meerkat/server.h>
+#include <meerkat/secret.h>
 
 struct db { PGconn *h; int64_t timeout; };
 
@@ -143,7 +144,7 @@ static struct db *open_it(struct mk_arena *a, const struct db_conf *c, const cha
 	const struct target t = target_of(a, c);
 	const bool verifies = needs_default_tls(a, t);
 	const char *trusted = t.trusted != NULL ? t.trusted : mk_ca_bundle();
-	const char *values[] = { "UTF8", c->pgsql, c->password, "meerkat users",
+	const char *values[] = { "UTF8", c->pgsql, mk_secret(c->password), "meerkat users",
 		verifies ? "verify-full" : NULL, verifies ? trusted : NULL, NULL };
 	struct db *d = mk_alloc(sizeof *d);
 	mk_usec until = mk_now_usec() + 1000 * c->timeout;
@@ -161,6 +162,10 @@ static struct db *open_it(struct mk_arena *a, const struct db_conf *c, const cha
 	if (s == PGRES_POLLING_OK && PQsetnonblocking(d->h, 1) == 0)
 		return d;
 	*why_out = fault(a, d->h);
+	if (PQconnectionUsedPassword(d->h) && mk_secret_reread(c->password)) {
+		close_it(d);
+		return open_it(a, c, why_out);
+	}
 fail:
 	close_it(d);
 	return NULL;

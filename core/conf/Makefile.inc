@@ -5,6 +5,8 @@ libcore_a_SOURCES += core/conf/config.c core/conf/config.h core/conf/core.c \
 	core/conf/fill.h core/conf/node.c core/conf/node.h core/conf/value.c \
 	core/conf/value.h core/conf/yaml.c core/conf/yaml.h
 libcore_a_SOURCES += core/conf/staged.c core/conf/staged.h core/conf/syntax.c core/conf/syntax.h
+libcore_a_SOURCES += core/conf/secret.c core/conf/secret.h
+pkginclude_HEADERS += core/include/meerkat/secret.h
 EXTRA_DIST += core/conf/README.md core/conf/conf_fuzz.c core/conf/conf_fuzz.seeds
 
 if HAVE_CMOCKA

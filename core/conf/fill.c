@@ -8,7 +8,6 @@
 
 #include <ctype.h>
 #include <errno.h>
-#include <fcntl.h>
 #include <limits.h>
 #include <pthread.h>
 #include <stdio.h>
@@ -21,11 +20,10 @@
 #include "base/file.h"
 #include "conf/value.h"
 #include "base/redact.h"
+#include "conf/secret.h"
 #include "conf/staged.h"
 #include "conf/syntax.h"
 #include "base/ban.h"
-
-#define SECRET_MAX 65536               /* bytes of a secret's file          */
 
 struct fill {
 	const struct mk_conf_schema *schema;
@@ -364,25 +362,11 @@ static int secret_file(struct fill *f, const struct mk_conf_item *it,
 	const struct mk_node *n, const char **out)
 {
 	const char *path = mk_conf_path(n, n->text, f->arena);
-	int fd = open(mk_conf_staged(path, f->arena), O_RDONLY | O_CLOEXEC | O_NOCTTY), r = 0;
-	size_t size;
-	char *text = fd >= 0 ? mk_file_secret(fd, SECRET_MAX, &size) : NULL;
 
-	if (text == NULL) {
-		r = refuse(f, it, n, "%s: %s", path, mk_file_error(errno));
-		goto out;
-	}
-	text[strcspn(text, "\r\n")] = '\0';
-	if (text[0] == '\0')
-		r = refuse(f, it, n, "%s: its first line is empty", path);
-	else
-		*out = mk_arena_strdup(f->arena, text);
-	explicit_bzero(text, size);
-	free(text);
-out:
-	if (fd >= 0)
-		close(fd);
-	return r;
+	*out = mk_secret_read(path, mk_conf_staged(path, f->arena));
+	if (*out == NULL)
+		return refuse(f, it, n, "%s: %s", path, mk_file_error(errno));
+	return **out == '\0' ? refuse(f, it, n, "%s: its first line is empty", path) : 0;
 }
 
 static int set_secret(struct fill *f, const struct mk_conf_item *it,

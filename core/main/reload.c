@@ -213,42 +213,6 @@ static void renewed(void *arg, const char *domain, int64_t from_s, int64_t to_s)
 	mk_buf_free(&to);
 }
 
-static const char *secret_of(const void *values, const struct mk_conf_item *it)
-{
-	const char *text;
-
-	memcpy(&text, (const char *)values + it->offset, sizeof text);
-	return text;
-}
-
-/* A backend keeps the secrets of its start. New contents of their files change no setting. */
-static void report_secrets(const struct mk_config_backend *now, const struct lines *l, bool is_applied)
-{
-	const struct mk_store_backend *b = mk_store_backend(now->name);
-
-	if (b == NULL || b->inst == NULL || now->node == NULL ||
-	    !mk_streq(mk_inst_plugin(b->inst), now->plugin))
-		return;
-	const struct mk_plugin *p = mk_module_find(now->plugin)->plugin;
-	struct mk_arena *a = mk_arena_new();
-	void *values = NULL;
-
-	for (const struct mk_node *n = now->node->first; n != NULL; n = n->next) {
-		const struct mk_conf_item *it = p->conf != NULL ? mk_conf_item(p->conf, n->key) : NULL;
-
-		if (it == NULL || it->type != MK_CONF_SECRET || n->kind != MK_NODE_MAP ||
-		    mk_conf_check_plugin(p, now->node, "storage.backends", a, NULL, &values) < 0 ||
-		    mk_streq(secret_of(b->conf, it), secret_of(values, it)))
-			continue;
-		const char *setting = mk_arena_printf(a, "storage.backends.%s.%s", now->name, n->key);
-		if (is_applied)
-			mk_later_add(setting, "(secret)", "(changed)");
-		if (l->fn != NULL)
-			l->fn(l->arg, setting, "(secret)", "(changed)", "restart");
-	}
-	mk_arena_free(&a);
-}
-
 static void note_outage(void *is_down, const char *, const char *, bool healthy, unsigned,
 	unsigned)
 {
@@ -288,8 +252,6 @@ int mk_app_reload(unsigned how, struct mk_diag *d,
 		mk_requirements_describe(c, old, d);
 		mk_app_preview_delays(c, d);
 		mk_config_diff(old, c, line != NULL ? line : no_line, arg);
-		for (size_t i = 0; i < c->backend_count; i++)
-			report_secrets(&c->backends[i], &lines, false);
 		mk_by_hand_look(c, line != NULL ? line : no_line, arg);
 		mk_tls_change_each(certificates, renewed, &lines);
 		mk_tls_change_free(&certificates);
@@ -309,8 +271,6 @@ int mk_app_reload(unsigned how, struct mk_diag *d,
 	}
 	/* There is no rollback from here on: failures are reported, and the rest is applied. */
 	mk_config_diff(old, c, one_line, &lines);
-	for (size_t i = 0; i < c->backend_count; i++)
-		report_secrets(&c->backends[i], &lines, true);
 	mk_by_hand_look(c, one_line, &lines);
 	mk_tls_change_each(certificates, renewed, &lines);
 	mk_tls_change_make(&certificates);

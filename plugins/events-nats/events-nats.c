@@ -12,6 +12,7 @@
 #include <string.h>
 
 #include <nats/nats.h>
+#include <meerkat/secret.h>
 
 struct settings {
 	const char *host, *trusted, *user, *password, *stream, *subject;
@@ -83,7 +84,7 @@ static natsStatus set_options(struct mk_arena *a, natsOptions *o, const struct s
 	if (r == NATS_OK)
 		r = natsOptions_SetTimeout(o, c->timeout);
 	if (r == NATS_OK && c->user != NULL)
-		r = natsOptions_SetUserInfo(o, c->user, c->password != NULL ? c->password : "");
+		r = natsOptions_SetUserInfo(o, c->user, c->password != NULL ? mk_secret(c->password) : "");
 	if (r == NATS_OK && has_tls)
 		r = natsOptions_SetSecure(o, true);
 	if (r == NATS_OK && has_tls)
@@ -133,6 +134,8 @@ static const char *enter(struct mk_arena *a, struct state *s, const struct setti
 	if (r == NATS_OK && c->stream != NULL && *c->stream != '\0')
 		r = need_stream(a, s->nats, c);
 	natsOptions_Destroy(o);
+	if (r == NATS_CONNECTION_AUTH_FAILED && mk_secret_reread(c->password))
+		return enter(a, s, c);
 	/* A forbidden request gets no answer. */
 	if (r == NATS_TIMEOUT && s->nats != NULL &&
 	    natsConnection_GetLastError(s->nats, &error) == NATS_NOT_PERMITTED)

@@ -26,6 +26,7 @@
 #include <amqp_tcp_socket.h>
 #endif
 #include <meerkat/server.h>
+#include <meerkat/secret.h>
 
 #include "confirm.h"
 
@@ -146,7 +147,7 @@ static amqp_rpc_reply_t log_in(struct link *l, const struct link_to *to)
 	const amqp_table_t properties = { 1, &capabilities };
 
 	return amqp_login_with_properties(l->state, to->virtual_host, 0, AMQP_DEFAULT_FRAME_SIZE, 0,
-		&properties, AMQP_SASL_METHOD_PLAIN, to->user, to->password);
+		&properties, AMQP_SASL_METHOD_PLAIN, to->user, mk_secret(to->password));
 }
 
 static const char *channel_open(struct link *l, struct mk_arena *a)
@@ -175,6 +176,8 @@ static const char *enter(struct link *l, struct mk_arena *a, const struct link_t
 		return why;
 	socket_set_up(amqp_socket_get_sockfd(s), to->timeout);
 	why = reply_fault(a, log_in(l, to));
+	if (why != NULL)
+		mk_secret_reread(to->password);
 	return why != NULL ? why : channel_open(l, a);
 }
 

@@ -8,6 +8,7 @@
 #include <meerkat/svc/events.h>
 
 #include <stdio.h>
+#include <meerkat/secret.h>
 
 #include "../lib/redis-client/client.h"
 
@@ -82,9 +83,11 @@ static const char *enter(struct mk_inst *i, struct mk_arena *a, struct state *s,
 	if (redis_open(&s->redis, c->host, (int)c->port, c->timeout, &tls) < 0)
 		return fault_of(a, s, NULL);
 	if (c->password != NULL && c->user != NULL)
-		why = run(a, s, 3, (const char *[]){ "AUTH", c->user, c->password });
+		why = run(a, s, 3, (const char *[]){ "AUTH", c->user, mk_secret(c->password) });
 	else if (c->password != NULL)
-		why = run(a, s, 2, (const char *[]){ "AUTH", c->password });
+		why = run(a, s, 2, (const char *[]){ "AUTH", mk_secret(c->password) });
+	if (why != NULL && mk_secret_reread(c->password))
+		return enter(i, a, s, c);
 	if (why == NULL && c->database != 0)
 		why = run(a, s, 2, (const char *[]){ "SELECT",
 			mk_arena_printf(a, "%lld", (long long)c->database) });

@@ -14,6 +14,7 @@
 #include <unistd.h>
 #include <meerkat/array.h>
 #include <meerkat/backoff.h>
+#include <meerkat/secret.h>
 
 #define HEARTBEAT_MS   1000
 #define RETRY_FIRST_MS 100
@@ -81,7 +82,8 @@ static struct copy *copy_new(const struct settings *from)
 	c->settings = *from;
 	c->arena = mk_arena_new();
 	for (size_t k = 0; k < sizeof texts / sizeof *texts; k++)
-		*texts[k] = mk_arena_strdup(c->arena, *texts[k] != NULL ? *texts[k] : "");
+		if (!mk_secret_has_file(*texts[k]))
+			*texts[k] = mk_arena_strdup(c->arena, *texts[k] != NULL ? *texts[k] : "");
 	return c;
 }
 

@@ -9,6 +9,7 @@
 
 #include <meerkat/metric.h>
 #include <meerkat/lease.h>
+#include <meerkat/secret.h>
 
 #include "../remote/socket.h"
 
@@ -171,13 +172,15 @@ static int log_in(struct cql_client *c, struct mk_arena *a)
 			fail(c, MK_STR("the server requires a login; set user and password"));
 			return -MK_EIO;
 		}
-		cql_write_login(&c->out, 0, c->conf->user, c->conf->password);
+		cql_write_login(&c->out, 0, c->conf->user, mk_secret(c->conf->password));
 		if (!receive(c, a, &r))
 			return -MK_EAGAIN;
 	}
 	if (r.opcode == CQL_READY || r.opcode == CQL_AUTH_SUCCESS)
 		return 0;
 	fail(c, r.opcode == CQL_ERROR ? r.message : MK_STR("the server does not accept a password login"));
+	if (mk_secret_reread(c->conf->password))
+		return -MK_EAGAIN;
 	return r.opcode != CQL_ERROR || cql_means(&r, CQL_IS_REFUSED) ? -MK_EIO : -MK_EAGAIN;
 }
 

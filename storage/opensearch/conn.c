@@ -3,6 +3,8 @@
  */
 #include "inner.h"
 
+#include <meerkat/secret.h>
+
 void metric_add(struct mk_backend_db *db, uint32_t metric, int64_t n)
 {
 	if (db->inst != NULL && n != 0)
@@ -12,7 +14,8 @@ void metric_add(struct mk_backend_db *db, uint32_t metric, int64_t n)
 void conn_run(struct mk_backend_conn *c, struct remote_request *q, size_t n, bool is_lines,
 	struct mk_arena *a)
 {
-	const char *key = c->db->conf->api_key, **headers = mk_arena_alloc(a, 3 * sizeof *headers);
+	const char *key = mk_secret(c->db->conf->api_key);
+	const char **headers = mk_arena_alloc(a, 3 * sizeof *headers);
 
 	headers[0] = is_lines ? "Content-Type: application/x-ndjson" : "Content-Type: application/json";
 	headers[1] = mk_strz(key).n != 0 ? mk_arena_printf(a, "Authorization: ApiKey %s", key) : NULL;
@@ -22,6 +25,8 @@ void conn_run(struct mk_backend_conn *c, struct remote_request *q, size_t n, boo
 	remote_http_run(c->http, q, n, a);
 	if (headers[1] != NULL)
 		explicit_bzero((void *)(uintptr_t)headers[1], strlen(headers[1]));
+	if (n != 0 && q[n - 1].status == 401)
+		mk_secret_reread(mk_strz(key).n != 0 ? c->db->conf->api_key : c->db->conf->remote.password);
 }
 
 struct mk_json *answer_of(const struct remote_request *q)

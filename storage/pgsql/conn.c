@@ -29,6 +29,7 @@
 #include <meerkat/server.h>
 #include <meerkat/lease.h>
 #include <meerkat/outage.h>
+#include <meerkat/secret.h>
 
 #define FLUSH_AT (256 * 1024)          /* bytes queued until we wait for the socket */
 
@@ -202,7 +203,7 @@ static int start(struct mk_backend_conn *c, const struct place *place)
 	SET("port", port);
 	SET("dbname", or_null(conf->database));
 	SET("user", or_null(conf->user));
-	SET("password", or_null(conf->password));
+	SET("password", or_null(mk_secret(conf->password)));
 	SET("application_name", "meerkat");
 	SET("client_encoding", "UTF8");
 	SET("gssencmode", "disable");

@@ -28,6 +28,7 @@ int db_configure(struct mk_backend_db *db, struct mk_diag *d)
 
 	db->host = c->host;
 	db->database = c->database;
+	db->password = c->password;
 	db->statement_timeout = c->statement_timeout;
 	snprintf(db->primary.database, sizeof db->primary.database, "%lld %s %s", (long long)c->port,
 		c->database, c->schema);

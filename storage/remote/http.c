@@ -14,6 +14,7 @@
 #include <strings.h>
 
 #include <meerkat/buf.h>
+#include <meerkat/secret.h>
 
 #include "../../plugins/lib/libcurl/init.h"
 
@@ -139,10 +140,6 @@ static bool handle_open(struct remote_http *h, struct slot *s)
 	curl_easy_setopt(e, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
 	curl_easy_setopt(e, CURLOPT_TIMEOUT_MS, (long)c->timeout);
 	curl_easy_setopt(e, CURLOPT_CONNECTTIMEOUT_MS, (long)remote_hosts_connect_ms(h->hosts));
-	if (mk_strz(c->user).n != 0) {
-		curl_easy_setopt(e, CURLOPT_USERNAME, c->user);
-		curl_easy_setopt(e, CURLOPT_PASSWORD, c->password != NULL ? c->password : "");
-	}
 	if (c->root_certificate != NULL) {
 		curl_easy_setopt(e, CURLOPT_CAINFO, c->root_certificate);
 		curl_easy_setopt(e, CURLOPT_CAPATH, NULL);
@@ -196,6 +193,12 @@ static bool start(struct remote_http *h, struct slot *s, struct remote_request *
 	bool ok = (s->handle != NULL || handle_open(h, s)) && header_add(s, "Expect:");
 	for (const char *const *line = q->headers; ok && line != NULL && *line != NULL; line++)
 		ok = header_add(s, *line);
+	if (ok && mk_strz(h->conf->user).n != 0) {
+		const char *password = mk_secret(h->conf->password);
+
+		curl_easy_setopt(s->handle, CURLOPT_USERNAME, h->conf->user);
+		curl_easy_setopt(s->handle, CURLOPT_PASSWORD, password != NULL ? password : "");
+	}
 	if (ok) {
 		curl_easy_setopt(s->handle, CURLOPT_HTTPGET, 1L);
 		if (q->body.p != NULL) {

@@ -4,6 +4,7 @@
 #include "client.h"
 
 #include <stdio.h>
+#include <meerkat/secret.h>
 
 #include "../remote/metrics.h"
 #include "../remote/socket.h"
@@ -226,8 +227,10 @@ static enum riak_result log_in(struct riak_client *c)
 	}
 	if (r == RIAK_OK) {
 		pb_add_bytes(&login, LOGIN_USER, mk_strz(c->conf->user));
-		pb_add_bytes(&login, LOGIN_PASSWORD, mk_strz(c->conf->password));
+		pb_add_bytes(&login, LOGIN_PASSWORD, mk_strz(mk_secret(c->conf->password)));
 		r = ask(c, RIAK_LOGIN, &login);
+		if (r != RIAK_OK && r != RIAK_UNAVAILABLE)
+			mk_secret_reread(c->conf->password);
 	}
 	mk_arena_free(&a);
 	return r;

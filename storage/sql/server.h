@@ -20,7 +20,8 @@
 struct mk_backend_db {
 	struct mk_inst *inst;
 	const void *conf;            /* the backend's; borrowed, and lives as long */
-	const char *host, *database; /* these three are from conf */
+	const char *host, *database; /* these four are from conf */
+	const char *password;
 	int64_t statement_timeout;
 	_Atomic mk_usec complained; /* last time a failure was logged */
 	struct primary primary;

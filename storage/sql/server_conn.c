@@ -9,6 +9,7 @@
 #include <stdlib.h>
 
 #include <meerkat/outage.h>
+#include <meerkat/secret.h>
 
 #define GRACE (1000 * 1000) /* usec: the server's own timeout comes first */
 
@@ -94,6 +95,8 @@ int host_open(struct mk_backend_conn *c, const struct place *place, struct host_
 	if (conn_try(c, place, out) == 0)
 		return 0;
 	conn_ops.close(c);
+	if (c->refused && mk_secret_reread(c->db->password))
+		return host_open(c, place, out);
 	memcpy(out->reason, c->reason, sizeof out->reason);
 	return c->refused ? -MK_EIO : -MK_EAGAIN;
 }

@@ -16,6 +16,7 @@
 #include <meerkat/auth.h>
 #include <meerkat/backoff.h>
 #include <meerkat/server.h>
+#include <meerkat/secret.h>
 
 #define IDLE_USEC   INT64_C(60000000)      /* then a connection is closed       */
 #define PAGE        500                    /* entries                           */
@@ -425,7 +426,9 @@ static struct conn *conn_open(struct dir_call *c, int server, enum kind kind)
 		if (!time_left(c))
 			goto fail;
 		count(c->dir, DIR_M_BINDS);
-		rc = simple_bind(x->ld, conf->bind_dn, mk_strz(conf->bind_password));
+		do
+			rc = simple_bind(x->ld, conf->bind_dn, mk_strz(mk_secret(conf->bind_password)));
+		while (rc == LDAP_INVALID_CREDENTIALS && mk_secret_reread(conf->bind_password));
 		if (rc == LDAP_INVALID_CREDENTIALS) {
 			c->fault = "it refuses bind_dn and bind_password";
 			mk_log(c->dir->inst, MK_ERROR, "the directory refuses bind_dn and its password",

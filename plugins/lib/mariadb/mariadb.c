@@ -8,6 +8,7 @@
 #include <pthread.h>
 
 #include <meerkat/server.h>
+#include <meerkat/secret.h>
 
 static const char *or_null(const char *z)
 {
@@ -97,7 +98,7 @@ int mariadb_open(MYSQL *h, const struct mysql_conf *conf, const char *host, unsi
 		return -MK_EIO;
 	}
 	bool is_open = mysql_real_connect(h, is_socket ? "localhost" : host, or_null(conf->user),
-		or_null(conf->password), or_null(conf->database), (unsigned)conf->port,
+		or_null(mk_secret(conf->password)), or_null(conf->database), (unsigned)conf->port,
 		is_socket ? host : NULL, flags | CLIENT_FOUND_ROWS) != NULL;
 	/* Without a greeting there are no capabilities. */
 	bool lacks_tls = is_open ? mysql_get_ssl_cipher(h) == NULL

@@ -5,6 +5,7 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <meerkat/secret.h>
 
 static bool is_set(const char *z)
 {
@@ -35,8 +36,13 @@ static int log_in(struct redis_client *c, const char *user, const char *password
 {
 	if (!is_set(password))
 		return 0;
-	return is_set(user) ? REDIS_ASK(c, NULL, "AUTH", user, password)
-		: REDIS_ASK(c, NULL, "AUTH", password);
+	int e = is_set(user) ? REDIS_ASK(c, NULL, "AUTH", user, mk_secret(password))
+		: REDIS_ASK(c, NULL, "AUTH", mk_secret(password));
+
+	if (e != -MK_EIO || !mk_secret_reread(password))
+		return e;
+	c->error[0] = '\0';
+	return log_in(c, user, password);
 }
 
 /*

@@ -145,6 +145,18 @@ def test_events_wait_until_a_wrong_setting_is_corrected(
 
 @pytest.mark.outside("starts RabbitMQ")
 @pytest.mark.heavy
+def test_a_new_password_in_the_same_file_is_used(rabbit, channel, serve, connect, tmp_path):
+    queue, file = listen(channel, "rotated"), tmp_path / "password"
+    file.write_text("outdated")
+    s = serve(port=rabbit.port, presence="rotated", chat="", groupchat="", password={"file": str(file)})
+    alice = connect(s.start().account(), server=s)
+    s.wait_log(WAITING + "ACCESS_REFUSED")
+    file.write_text("guest")
+    assert take(channel, queue)[1]["user_id"] == str(alice.jid)
+
+
+@pytest.mark.outside("starts RabbitMQ")
+@pytest.mark.heavy
 def test_an_address_that_is_too_long_for_a_key_holds_nobody_up(rabbit, channel, serve, connect):
     queue = listen(channel, "long")
     s = serve(port=rabbit.port, presence="long").start()

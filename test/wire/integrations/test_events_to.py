@@ -1,6 +1,7 @@
 """Events to a Redis stream, a RabbitMQ server, NATS and Amazon SNS (plugins events-*)."""
 
 import hashlib
+import contextlib
 import json
 import time
 import urllib.parse
@@ -224,6 +225,30 @@ def test_a_missing_permission_for_the_stream_is_named(start, connect):
     s.wait_log("events have to wait")
     nats.close()
     assert "$JS.API.STREAM.INFO" in s.log()
+
+
+def rotate(start, connect, file, plugin, **settings):
+    """The server starts with a password that is refused, and then finds the right one in its file."""
+    file.write_text("outdated")
+    s = start(plugin, user="chat", password={"file": str(file)}, **settings)
+    say(connect(s.account(), server=s), s.account().jid, "hello")
+    s.wait_log("events have to wait")
+    file.write_text("secret")
+
+
+def test_redis_gets_a_new_password_from_the_same_file(start, connect, tmp_path):
+    with contextlib.closing(Redis()) as redis:
+        redis.cli("acl", "setuser", "chat", "on", ">secret", "~*", "+@all")
+        rotate(start, connect, tmp_path / "password", "events-redis", host=redis.path("socket"))
+        assert until(lambda: texts(json.loads(e["event"]) for e in entries(redis)), bool) == ["hello"]
+
+
+@pytest.mark.outside("starts nats-server")
+def test_nats_gets_a_new_password_from_the_same_file(start, connect, tmp_path):
+    with contextlib.closing(Nats(config="""no_auth_user: test
+            authorization { users: [ { user: test }, { user: chat, password: secret } ] }""")) as nats:
+        rotate(start, connect, tmp_path / "password", "events-nats", port=nats.port)
+        assert until(lambda: nats_texts(nats), bool) == ["hello"]
 
 
 @pytest.fixture

@@ -80,19 +80,24 @@ def test_open_connections_serve_while_new_ones_are_refused(db, make_server, conn
     proxy.close()
 
 
-def test_a_new_password_in_the_same_file_is_noticed(db, make_server, connect, tmp_path):
-    db.make_user("rotated", "first")
-    file = tmp_path / "password"
+@pytest.mark.parametrize("first", ["file", "database"])
+def test_a_new_password_in_the_same_file_is_used_once_the_old_one_is_refused(db, make_server, connect,
+                                                                             tmp_path, first):
+    user, file = "rotated_" + first, tmp_path / "password"
+    db.make_user(user, "first")
     file.write_text("first")
-    s = make_server(config(db.settings_for("rotated", user="rotated", password={"file": str(file)})))
+    s = make_server(config(db.settings_for(user, user=user, password={"file": str(file)})))
     a, b = (connect(s.account(), server=s, presence="") for _ in range(2))
-    assert "password" not in s.ctl("reload").stdout
-    set_password(db, "rotated", "sesame")
-    file.write_text("sesame")
-    said = s.ctl("reload").stdout
-    assert "storage.backends.db.password" in said and "restart" in said and "sesame" not in said
-    assert "the old value is still in force" in findings(s, "config")
-    s.ctl("upgrade")
+    if first == "file":
+        file.write_text("sesame\n")
+        assert "refuses" not in findings(s, KIND)
+        set_password(db, user, "sesame")
+    else:
+        set_password(db, user, "sesame")
+        file.write_text("")
+        assert "refuses" in findings(s, KIND)
+        file.write_text("sesame\n")
+    assert "refuses" not in findings(s, KIND)
     talk(a, b, 1)
     assert query(b).bodies == ["n0"]
-    assert "refuses" not in findings(s, KIND) and "old value" not in findings(s, "config")
+    assert "its file has a new secret" in s.log() and "sesame" not in s.log()

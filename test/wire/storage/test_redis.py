@@ -450,6 +450,18 @@ def test_check_finds_a_changed_password(redis, make_server):
     assert "error: refuses new connections" in findings(s, "redis")
 
 
+def test_a_new_password_in_the_same_file_is_used(redis, make_server, tmp_path):
+    file = tmp_path / "password"
+    file.write_text("first")
+    redis.cli("acl", "setuser", "chat", "on", ">first", "~*", "+@all")
+    s = make_server(storage(redis.settings_for("a:", user="chat", password={"file": str(file)})))
+    redis.cli("acl", "setuser", "chat", "resetpass", ">second")
+    file.write_text("second")
+    redis.cli("client", "kill", "user", "chat")
+    assert "refuses" not in findings(s, "redis")
+    until(lambda: s.request("account register", jid="anna@" + s.domain, password="a long secret")["ok"], s)
+
+
 def test_each_start_checks_the_settings_of_the_database(redis, make_server):
     def status():
         return [row["finding"] for row in s.ctl_json("check", "status") if row["check"] == "redis"]
