@@ -68,6 +68,7 @@ static __attribute__((noinline)) void watch_end(struct mk_event *e, enum mk_verd
 {
 	struct mk_step_of of = step_of(e);
 
+	mk_trace_end(e, v);
 	mk_watched_end(&e->w, &of, v);
 }
 

@@ -31,25 +31,51 @@ void mk_trace_set(const char *bare)
 		mk_quiesce(jid_gone, old);
 }
 
-void mk_trace_verdict(const struct mk_event *e, const struct mk_inst *i, enum mk_verdict v)
+static bool is_traced(const struct mk_event *e)
 {
-	static const char *const verdicts[] = { "next", "done", "drop", "fail", "wait" };
+	const struct mk_jid *t = atomic_load(&traced);
+
+	return t != NULL && ((e->ev.from != NULL && mk_jid_bare_eq(e->ev.from, t)) ||
+		(e->ev.to != NULL && mk_jid_bare_eq(e->ev.to, t)));
+}
+
+static void write_line(const struct mk_event *e, const struct mk_inst *i, const char *verdict)
+{
 #define HOOK_NAME(n, name, ev) [n] = #name,
 	static const char *const hooks[] = { [MK_EVENT_CLAIM] = "claim", MK_HOOKS(HOOK_NAME, HOOK_NAME) };
 	static const char *const kinds[] = { "", "message", "presence", "iq" };
-	const struct mk_jid *t = atomic_load(&traced);
+	const struct mk_stanza *s = e->ev.stanza;
 
-	if (t == NULL)
-		return;
-	bool is_from = e->ev.from != NULL && mk_jid_bare_eq(e->ev.from, t);
-	bool is_to = e->ev.to != NULL && mk_jid_bare_eq(e->ev.to, t);
-	if (!is_from && !is_to)
-		return;
 	mk_log(i, MK_NOTICE, "trace", "hook=%s kind=%s stanza_type=%s id=%s from=%s to=%s verdict=%s",
-		hooks[e->hook], kinds[e->ev.stanza->kind],
-		mk_stanza_type_name(e->ev.stanza->type) != NULL ?
-			mk_stanza_type_name(e->ev.stanza->type) : "",
-		e->ev.stanza->id != NULL ? e->ev.stanza->id : "",
-		e->ev.from != NULL ? mk_jid_full(e->ev.from) : "",
-		e->ev.to != NULL ? mk_jid_full(e->ev.to) : "", verdicts[v % 5]);
+		hooks[e->hook], kinds[s->kind],
+		mk_stanza_type_name(s->type) != NULL ? mk_stanza_type_name(s->type) : "",
+		s->id != NULL ? s->id : "", e->ev.from != NULL ? mk_jid_full(e->ev.from) : "",
+		e->ev.to != NULL ? mk_jid_full(e->ev.to) : "", verdict);
+}
+
+void mk_trace_verdict(const struct mk_event *e, const struct mk_inst *i, enum mk_verdict v)
+{
+	static const char *const verdicts[] = { "next", "done", "drop", "fail", "wait" };
+	static _Thread_local uint64_t delivered;       /* the serial of that event */
+
+	if (!is_traced(e))
+		return;
+	if (v == MK_DROP || v == MK_FAIL) {
+		write_line(e, i, verdicts[v]);
+		return;
+	}
+	/* These come after the verdict. An error has the id of the stanza that it answers. */
+	if (e->hook == MK_HOOK_message_accepted || e->ev.stanza->type == MK_TYPE_ERROR ||
+	    (e->hook == MK_HOOK_stanza_out && v == MK_NEXT) || (e->taken && delivered == e->serial))
+		return;
+	if (e->taken)
+		delivered = e->serial;
+	write_line(e, i, e->taken ? "delivered" : verdicts[v % 5]);
+}
+
+void mk_trace_end(const struct mk_event *e, enum mk_verdict v)
+{
+	if (e->hook == MK_HOOK_stanza_failed && v == MK_NEXT && !e->taken && is_traced(e) &&
+	    e->ev.stanza->type != MK_TYPE_ERROR)
+		write_line(e, NULL, "undeliverable");
 }

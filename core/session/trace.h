@@ -1,8 +1,8 @@
 /*
  * session/trace.h - which handler said what of the stanzas of a JID
  *
- * `meerkatctl trace JID` sets the bare JID; every verdict on a stanza from or
- * to it becomes a log line at level notice.
+ * `meerkatctl trace JID` sets the bare JID; the verdicts on a stanza from or
+ * to it become log lines at level notice, up to the one that decides.
  */
 #ifndef MK_SESSION_TRACE_H
 #define MK_SESSION_TRACE_H
@@ -12,5 +12,7 @@
 /* Bare JID text, or NULL to end it. Any thread. */
 void mk_trace_set(const char *bare);
 void mk_trace_verdict(const struct mk_event *e, const struct mk_inst *i, enum mk_verdict v);
+/* At the end of a stanza's chain, in case no handler has decided. */
+void mk_trace_end(const struct mk_event *e, enum mk_verdict v);
 
 #endif

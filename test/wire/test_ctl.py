@@ -438,6 +438,29 @@ def test_trace_tells_the_verdicts(s, connect):
     assert "traced-two" not in s.log() and "not-traced" not in s.log()
 
 
+def test_a_trace_ends_with_the_verdict(s, connect):
+    sender, online, blocker = (connect(s.account(), server=s, presence="") for _ in range(3))
+    name, away = sender.account.jid, s.account()
+    blocker.send("<iq type='set' id='b'><block xmlns='urn:xmpp:blocking'><item jid='%s'/></block></iq>"
+                 % name)
+    blocker.until(lambda e: e.get("id") == "b")
+    s.ctl("trace", name)
+    ends = {online.jid: ("message", "delivered"), blocker.jid: ("blocking", "fail"),
+            away.jid: ("offline", "done"), "nobody@" + away.domain: ("offline", "fail")}
+    for k, to in enumerate(ends):
+        sender.message(to, "traced", id_="verdict-%d" % k)
+    unanswered = {"verdict-1", "verdict-3"}
+    while unanswered:
+        unanswered.remove(sender.until(lambda e: e.get("id") in unanswered).get("id"))
+    online.until(lambda e: e.get("id") == "verdict-0")
+    s.wait_log("id=verdict-2 .*verdict=done")
+    mk.fence(sender, online)
+    s.ctl("trace", "--off")
+    for k, (plugin, verdict) in enumerate(ends.values()):
+        lines = [x for x in s.log().splitlines() if "msg=trace" in x and " id=verdict-%d " % k in x]
+        assert "plugin=%s " % plugin in lines[-1] and "verdict=" + verdict in lines[-1], "\n".join(lines)
+
+
 # ---- storage ---------------------------------------------------------------------------------
 
 
