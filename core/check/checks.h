@@ -39,6 +39,7 @@ bool mk_check_port_fails(struct mk_check *c, const struct mk_config_listener *l)
 
 /* machine.c */
 void mk_check_machine(struct mk_check *c);
+void mk_check_data_folder(struct mk_check *c, const char *folder);
 void mk_probe_time_server(struct mk_check *c);
 
 /* certificates.c. Chains are verified only with may_probe: the system's authorities take megabytes. */

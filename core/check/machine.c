@@ -14,6 +14,7 @@
 #include <unistd.h>
 #include "backup/paths.h"
 #include "base/memory.h"
+#include "base/network_fs.h"
 #include "base/retention.h"
 #include "base/ban.h"
 
@@ -50,6 +51,17 @@ void mk_check_disk(struct mk_check *c, const char *folder)
 	else
 		mk_check_report(c, MK_CHECK_OK, "disk", folder, NULL, "has %llu MB free",
 			(unsigned long long)(free_bytes >> 20));
+}
+
+void mk_check_data_folder(struct mk_check *c, const char *folder)
+{
+	const char *type = mk_network_fs(folder);
+
+	mk_check_disk(c, folder);
+	if (type != NULL)
+		mk_check_report(c, MK_CHECK_WARNING, "disk", folder,
+			"move the data folder to a local disk or a block volume; uploads and backups may stay",
+			"is on %s, where the database and the journal can be damaged", type);
 }
 
 /* 1, 0, or -1 if that is unknown. */
@@ -180,7 +192,7 @@ static void check_memory(struct mk_check *c)
 
 void mk_check_machine(struct mk_check *c)
 {
-	mk_check_disk(c, mk_data_dir());
+	mk_check_data_folder(c, mk_data_dir());
 	check_clock(c);
 	check_file_limit(c);
 	check_memory(c);

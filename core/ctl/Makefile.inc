@@ -31,6 +31,7 @@ libcore_a_SOURCES += core/ctl/regions.c core/ctl/regions.h
 libcore_a_SOURCES += core/ctl/caller.c core/ctl/commands/scram_keys.c
 libcore_a_SOURCES += core/ctl/deferred.c
 libcore_a_SOURCES += core/ctl/json_numbers.c core/ctl/json_numbers.h
+meerkatctl_SOURCES += core/base/network_fs.h
 meerkatctl_SOURCES += core/ctl/json_numbers.c core/base/io.c core/base/utf8.c
 pkginclude_HEADERS += core/include/meerkat/app_command.h
 EXTRA_DIST += core/ctl/README.md

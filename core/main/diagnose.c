@@ -96,7 +96,7 @@ static void check_data_folder(struct mk_check *c)
 	struct stat st;
 
 	if (stat(c->config->data_dir, &st) == 0 && st.st_uid == geteuid())
-		mk_check_disk(c, c->config->data_dir);
+		mk_check_data_folder(c, c->config->data_dir);
 	if (!has_error(c))
 		report_last_start(c);
 	if (!has_error(c) && access(c->config->control_socket, F_OK) == 0)

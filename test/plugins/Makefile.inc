@@ -307,6 +307,12 @@ modules_test_kill_at_call_so_CPPFLAGS = $(TEST_MODULE_CPPFLAGS) -D_GNU_SOURCE
 modules_test_kill_at_call_so_CFLAGS = $(PRELOAD_CFLAGS)
 modules_test_kill_at_call_so_LDFLAGS = $(PLUGIN_LINK)
 
+TEST_MODULES += modules-test/network-disk.so
+modules_test_network_disk_so_SOURCES = test/plugins/network-disk.c
+modules_test_network_disk_so_CPPFLAGS = $(TEST_MODULE_CPPFLAGS) -D_GNU_SOURCE
+modules_test_network_disk_so_CFLAGS = $(PRELOAD_CFLAGS)
+modules_test_network_disk_so_LDFLAGS = $(PLUGIN_LINK)
+
 TEST_MODULES += modules-test/observer-global.so
 modules_test_observer_global_so_SOURCES = test/plugins/observer.c
 modules_test_observer_global_so_CPPFLAGS = $(TEST_MODULE_CPPFLAGS) -DOBSERVER_GLOBAL

@@ -11,6 +11,8 @@
 #include <string.h>
 #include <sys/random.h>
 
+#include "base/network_fs.h"
+
 /* 16 letters and digits that are not mistaken for each other. */
 static char *new_password(void)
 {
@@ -197,11 +199,24 @@ static int finish(struct setup *s)
 	return r;
 }
 
+/* Only a new site is refused. One that has data must be able to go on. */
+static int check_data_folder(const struct setup *s)
+{
+	const char *folder = outline_at(s, "data", 0), *type = mk_network_fs(folder);
+
+	if (type == NULL || setup_has_arg(s, "network-disk") || access_has_accounts(s, NULL))
+		return 0;
+	fprintf(stderr, "meerkatctl: %s is on %s, where the database and the journal can be damaged.\n"
+		"Put it on a local disk or a block volume, or add --network-disk to accept that.\n",
+		folder, type);
+	return EXIT_FAILED;
+}
+
 static int set_up(struct setup *s)
 {
-	int r = setup_ask_kind(s), converse, backups;
+	int r = check_data_folder(s), converse, backups;
 
-	if (r == 0)
+	if (r == 0 && (r = setup_ask_kind(s)) == 0)
 		logins_ask(s);
 	if (r != 0 || (r = setup_check_options(s)) != 0)
 		return r;

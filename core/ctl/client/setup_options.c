@@ -45,6 +45,7 @@ static const struct argument {
 	{ "no-webchat", "flag", OPTION, "do not ask about that" },
 	{ "backups", "flag", OPTION, "make a backup each night, with a systemd timer" },
 	{ "no-backups", "flag", OPTION, "do not ask about that" },
+	{ "network-disk", "flag", OPTION, "accept a data folder on NFS or SMB, which is unsafe" },
 	{ "refresh", "flag", OPTION, "only update the systemd drop-in and the settings for calls" },
 	{ 0 }
 };
