@@ -10,6 +10,7 @@ libcore_a_SOURCES += core/main/app.c core/main/app.h core/main/by_hand.c core/ma
 	core/main/setup_storage.c core/main/program.c core/main/reload.c core/main/restart.c core/main/setup.c core/main/storage.c \
 	core/main/rejoin.c core/main/rejoin.h core/main/slow_start.c core/main/slow_start.h \
 	core/main/takeover.c core/main/restore.c core/main/restore.h core/main/restore_job.c \
+	core/main/restore_health.c \
 	core/main/plugin_pause.c core/main/upgrade.c core/main/wanted.c
 pkginclude_HEADERS += core/include/meerkat/drain.h core/include/meerkat/upgrade.h
 libcore_a_SOURCES += core/main/last_run.c core/main/last_run.h

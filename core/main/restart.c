@@ -9,8 +9,10 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include <meerkat/io.h>
@@ -123,7 +125,7 @@ static int restore_backup(struct mk_config *c, struct mk_diag *d)
 	return mk_restore_recover_data(c->data_dir, d);
 }
 
-int mk_restore_read_config(const char *path, struct mk_diag *d, struct mk_config **out)
+static int read_config(const char *path, struct mk_diag *d, struct mk_config **out)
 {
 	bool recovers = !mk_takeover_is_due();
 	struct mk_config *c = NULL;
@@ -142,6 +144,16 @@ int mk_restore_read_config(const char *path, struct mk_diag *d, struct mk_config
 		mk_config_free(&c);
 	else
 		*out = c;
+	return r;
+}
+
+int mk_restore_read_config(const char *path, struct mk_diag *d, struct mk_config **out)
+{
+	pid_t helper = restore.file >= 0 || restore.answer != NULL ? mk_restore_answer_health(path) : -1;
+	int r = read_config(path, d, out);
+
+	if (helper > 0 && kill(helper, SIGKILL) == 0)
+		waitpid(helper, NULL, 0);
 	return r;
 }
 

@@ -6,6 +6,7 @@
 #ifndef MK_MAIN_RESTORE_H
 #define MK_MAIN_RESTORE_H
 
+#include <sys/types.h>
 #include "restore/plan.h"
 #include "backup/backup.h"
 
@@ -26,6 +27,11 @@ int mk_restore_rows(int backup, struct mk_config *c, struct mk_backup_sum *sum_o
  * asked for. */
 int mk_restore_recover_settings(const char *conf_path, struct mk_diag *d);
 int mk_restore_recover_data(const char *data_dir, struct mk_diag *d);
+
+/* ---- restore_health.c -------------------------------------------------------------------- */
+
+/* Starts a process that answers probes, until the caller kills it. -1 if there is none. */
+pid_t mk_restore_answer_health(const char *conf_path);
 
 /* ---- restore_job.c ----------------------------------------------------------------------- */
 

@@ -1,6 +1,9 @@
 """A restore is one step, needs nothing of the old state, and leaves that state or the backup's."""
 
 import collections
+import contextlib
+import fcntl
+import http.client
 import os
 import pathlib
 import shutil
@@ -11,6 +14,7 @@ import pytest
 
 import mk
 from mk import database
+from mk.backends import until
 
 DQLITE = {"default": "dqlite", "backends": {"dqlite": {"max_size": "2MB"}}}
 SQLITE = {"default": "sqlite", "backends": {"sqlite": {}}}
@@ -275,3 +279,31 @@ def test_a_start_undoes_or_completes_a_restore_into_a_database_server(site, tmp_
         x.s.kill()
         assert x.state()[1:] == state[1:]
         assert not list(x.root.glob("data/before-restore*"))
+
+
+@pytest.mark.real_time("locks the data folder")
+@pytest.mark.parametrize("options", [[], ["--all"]], ids=["rows", "files"])
+def test_a_probe_of_liveness_is_answered_during_a_restore(make_server, tmp_path, options):
+    s = make_server(start=False)
+    s.config["storage"] = SQLITE
+    port = s.add_http(routes=["health", "ready"])
+    s.start().ctl("backup", *options, tmp_path / "backup")
+
+    def get(path):
+        with contextlib.suppress(ConnectionError), \
+                contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=30)) as c:
+            c.request("GET", path)
+            answer = c.getresponse()
+            return answer.status, answer.read()
+    # The restore waits for this lock, as for a server that has not ended.
+    folder = os.open(s.path("data"), os.O_RDONLY)
+    fcntl.flock(folder, fcntl.LOCK_SH)
+    with subprocess.Popen([os.path.join(s.build, "meerkatctl"), "-s", s.path("ctl"), "restore", "--force",
+                           tmp_path / "backup"]) as restore:
+        try:
+            until(lambda: get("/health") == (200, b"restoring a backup\n"), 40)
+            assert get("/ready")[0] == 503
+        finally:
+            os.close(folder)
+    assert restore.returncode == 0
+    until(lambda: get("/ready")[0] == 200, 30)
