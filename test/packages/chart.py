@@ -75,7 +75,9 @@ def test_the_other_values_give_valid_objects(plane):
     manifests = plane.run("helm", "template", "other", CHART, "--set", ",".join((
         "domain=a.test", "database.host=db", "kind=app", "setupOptions={--acme}", "ipv6=true", "keepalive=0",
         "service.type=ClusterIP", "service.annotations.a=b", "storage.className=fast", "nodeSelector.a=b",
-        "tolerations[0].operator=Exists", "image.pullSecrets={registry}", "clusterSecret=keys"))).stdout
+        "tolerations[0].operator=Exists", "image.pullSecrets={registry}", "clusterSecret=keys",
+        "ingress.enabled=true", "networkPolicy.enabled=true", "backup.enabled=true", "podLabels.a=b",
+        "podSecurityContext.fsGroup=null"))).stdout
     plane.run("kubectl", "apply", "--dry-run=server", "--validate=strict", "-f", "-", text=manifests)
     assert '"[$(POD_IP)]:5290"' in manifests and '"--kind","app","--acme"' in manifests
 

@@ -68,6 +68,16 @@ def test_a_reload_a_restart_and_a_first_start_read_the_same_files_alike(containe
     assert values(new) == reloaded
 
 
+@pytest.mark.parametrize("file, options", [
+    ("ldap-password", "--logins ldaps://127.0.0.1:1 --bind-dn cn=chat,dc=test --base dc=test"),
+    ("oidc-secret", "--logins https://127.0.0.1:1 --client-id chat")])
+def test_a_companys_secret_for_logins_may_be_mounted(containers, file, options):
+    c = containers()
+    c.mount("meerkat/secrets/" + file, "a mounted secret")
+    c.start(*COMPANY, *options.split()).ready()
+    assert file in generated(c)["00-logins.yml"]
+
+
 def test_a_new_site_leaves_off_what_is_turned_off(containers):
     c = containers("host_types: { people: { plugins: { s2s: no } } }\n").start(*COMPANY).ready()
     assert "s2s" not in generated(c)["00-setup.yml"]

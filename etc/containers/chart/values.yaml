@@ -7,16 +7,19 @@ setupOptions: []                # further options of `meerkatctl setup`, such as
 replicas: 3
 workers: 2                      # threads of each pod; without a CPU limit, 0 gives one for each core of its host
 resources:
-  requests: { cpu: 250m, memory: 256Mi }
+  requests: { cpu: 250m }       # the request for memory is the limit, unless you name one
   limits: { memory: 1Gi }       # the server keeps within it (docs/install/memory.md)
 
 image:
-  name: localhost/meerkat       # with your registry and tag
+  name: localhost/meerkat       # with your registry
+  tag: ""                       # unless the name has a tag or a digest
   pullPolicy: IfNotPresent
   pullSecrets: []               # names of Secrets
 
 # Has ca.pem, ca.key and cluster-secret, as `meerkat-container secrets` creates them. Empty: the release's name.
 clusterSecret: ""
+# Has ldap-password or oidc-secret, for a company's --logins in setupOptions. Empty: clusterSecret.
+loginSecret: ""
 
 database:                       # PostgreSQL
   host: ""                      # required
@@ -55,6 +58,8 @@ storage:                        # each pod's volume. Kubernetes refuses later ch
 service:
   type: LoadBalancer
   annotations: {}
+  loadBalancerIP: ""
+  loadBalancerSourceRanges: []
   # ClientIP sends a phone back to its node, which saves work (docs/cluster/load-balancers.md). AWS may
   # refuse to make such a balancer, and all clients behind one address share a node.
   sessionAffinity: None
@@ -62,8 +67,52 @@ service:
 ipv6: false                     # true if the first address of a pod is one of IPv6
 nodeSelector: {}
 tolerations: []
+affinity: {}                    # empty: pods prefer different machines
+topologySpreadConstraints: []   # empty: pods are spread over machines and zones, as far as possible
+priorityClassName: ""
+serviceAccountName: ""          # one that exists; its token is not mounted
+podLabels: {}
+podAnnotations: {}
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []
+
+podSecurityContext:
+  runAsNonRoot: true
+  fsGroup: 5222                 # on OpenShift, which chooses the user and the group, set it to null
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: { type: RuntimeDefault }
+  sysctls: [ { name: net.ipv4.ip_unprivileged_port_start, value: "443" } ]
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: { drop: [ ALL ] }
 
 serviceMonitor:                 # for the Prometheus Operator
   enabled: false
   interval: 30s
   labels: {}
+  # Networks that may read the metrics at port 5280, which no load balancer or Ingress has. Empty: all private ones.
+  from: []
+
+# For HTTPS only; apps still need the Service. The controller must speak HTTPS to the pods. Add its addresses to
+# `trusted_proxies` of the listener at port 443, or all browsers share the limits of one address.
+ingress:
+  enabled: false
+  className: ""
+  annotations: {}
+  hosts: []                     # names; empty: domain
+  tls: []                       # as in an Ingress
+
+networkPolicy:                  # admits anybody at the Service's ports, and only the nodes at the cluster's port
+  enabled: false
+  metricsFrom: []               # peers, as in a NetworkPolicy, if serviceMonitor is enabled. Empty: all pods
+  extraIngress: []              # rules for listeners of your own
+
+backup:                         # a CronJob beside the first pod, which writes to a volume of its own
+  enabled: false
+  schedule: "30 3 * * *"
+  keep: 7
+  size: 80Gi                    # each backup is a full one, and 1 GB stays free
+  className: ""
+  existingClaim: ""             # instead of the chart's

@@ -97,7 +97,8 @@ def files_of(volume, objects):
         else:
             spec = source["configMap"]
             data = objects["ConfigMap", spec["name"]]["data"]
-        files.update({i["path"]: data[i["key"]] for i in spec["items"]} if "items" in spec else data)
+        files.update({i["path"]: data[i["key"]] for i in spec["items"]
+                      if i["key"] in data or not spec.get("optional")} if "items" in spec else data)
     return files
 
 

@@ -4,6 +4,83 @@ app.kubernetes.io/name: meerkat
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end }}
 
+{{- define "meerkat.releaseLabels" -}}
+app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
+app.kubernetes.io/managed-by: {{ .Release.Service | quote }}
+helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" | quote }}
+{{- end }}
+
+{{- define "meerkat.labels" -}}
+{{ include "meerkat.selector" . }}
+{{ include "meerkat.releaseLabels" . }}
+{{- end }}
+
+{{/* For pods that are no nodes, and so must not match the selector. */}}
+{{- define "meerkat.toolLabels" -}}
+app.kubernetes.io/name: meerkat-tools
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{ include "meerkat.releaseLabels" . }}
+{{- end }}
+
+{{/* What all pods have. `helm upgrade --reuse-values` knows no defaults that are newer than the installation. */}}
+{{- define "meerkat.pod" -}}
+automountServiceAccountToken: false
+enableServiceLinks: false
+{{- with .Values.serviceAccountName }}
+serviceAccountName: {{ quote . }}
+{{- end }}
+{{- with .Values.priorityClassName }}
+priorityClassName: {{ quote . }}
+{{- end }}
+{{- with .Values.image.pullSecrets }}
+imagePullSecrets:
+  {{- range . }}
+  - name: {{ quote . }}
+  {{- end }}
+{{- end }}
+{{- with .Values.nodeSelector }}
+nodeSelector: {{ toJson . }}
+{{- end }}
+{{- with .Values.tolerations }}
+tolerations: {{ toJson . }}
+{{- end }}
+{{- with .Values.podSecurityContext }}
+securityContext: {{ toJson . }}
+{{- else }}
+securityContext:
+  runAsNonRoot: true
+  fsGroup: 5222
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: { type: RuntimeDefault }
+  sysctls: [ { name: net.ipv4.ip_unprivileged_port_start, value: "443" } ]
+{{- end }}
+{{- end }}
+
+{{/* What all containers have. A colon before the last slash is that of the registry's port. */}}
+{{- define "meerkat.container" -}}
+{{- $image := .Values.image.name }}
+{{- $tag := .Values.image.tag }}
+{{- if and $tag (not (regexMatch "@|:[^/]*$" $image)) }}
+{{- $image = printf "%s:%v" $image (kindIs "string" $tag | ternary $tag (int64 $tag)) }}
+{{- end -}}
+image: {{ quote $image }}
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+{{- with .Values.securityContext }}
+securityContext: {{ toJson . }}
+{{- else }}
+securityContext: { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: { drop: [ ALL ] } }
+{{- end }}
+{{- end }}
+
+{{/* The server may use all memory up to the limit, so that is also the request. */}}
+{{- define "meerkat.resources" -}}
+{{- $all := .Values.resources | default dict | deepCopy }}
+{{- with ($all.limits).memory }}
+{{- $_ := set $all "requests" (merge ($all.requests | default dict) (dict "memory" .)) }}
+{{- end }}
+{{- toJson $all }}
+{{- end }}
+
 {{- define "meerkat.clusterSecret" -}}
 {{ .Values.clusterSecret | default .Release.Name | quote }}
 {{- end }}
@@ -22,6 +99,12 @@ storage:
       {{- if .Values.database.caKey }}
       root_certificate: /etc/meerkat/secrets/db-ca.pem
       {{- end }}
+{{- if .Values.serviceMonitor.enabled }}
+{{- $private := list "10.0.0.0/8" "172.16.0.0/12" "192.168.0.0/16" "100.64.0.0/10" "fc00::/7" }}
+listeners:
+  - port: 5280
+    trusted: {{ concat (list "127.0.0.0/8" "::1/128") (.Values.serviceMonitor.from | default $private) | toJson }}
+{{- end }}
 {{- with .Values.certificates }}
 domains:
   {{- range $domain, $secret := . }}

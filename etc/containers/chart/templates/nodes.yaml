@@ -2,6 +2,8 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: {{ .Release.Name }}
+  labels:
+    {{- include "meerkat.labels" . | nindent 4 }}
 spec:
   maxUnavailable: 1
   selector:
@@ -12,6 +14,8 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ .Release.Name }}
+  labels:
+    {{- include "meerkat.labels" . | nindent 4 }}
 spec:
   serviceName: {{ .Release.Name }}-nodes
   replicas: {{ int .Values.replicas }}
@@ -25,44 +29,46 @@ spec:
   template:
     metadata:
       labels:
-        {{- include "meerkat.selector" . | nindent 8 }}
+        {{- merge (include "meerkat.labels" . | fromYaml) (.Values.podLabels | default dict) | toYaml | nindent 8 }}
       annotations:
         # Changed settings replace the pods, one at a time.
         checksum/settings: {{ include (print .Template.BasePath "/settings.yaml") . | sha256sum | quote }}
+        {{- with .Values.podAnnotations }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
     spec:
       terminationGracePeriodSeconds: 120
-      automountServiceAccountToken: false
-      enableServiceLinks: false
-      {{- with .Values.image.pullSecrets }}
-      imagePullSecrets:
-        {{- range . }}
-        - name: {{ quote . }}
-        {{- end }}
+      {{- include "meerkat.pod" . | nindent 6 }}
+      {{- with .Values.affinity }}
+      affinity: {{ toJson . }}
+      {{- else }}
+      # The constraints below ignore machines that have no zone.
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels:
+                    {{- include "meerkat.selector" . | nindent 20 }}
       {{- end }}
-      {{- with .Values.nodeSelector }}
-      nodeSelector: {{ toJson . }}
-      {{- end }}
-      {{- with .Values.tolerations }}
-      tolerations: {{ toJson . }}
-      {{- end }}
-      securityContext:
-        runAsNonRoot: true
-        fsGroup: 5222
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: { type: RuntimeDefault }
-        sysctls:
-          - { name: net.ipv4.ip_unprivileged_port_start, value: "443" }
+      {{- with .Values.topologySpreadConstraints }}
+      topologySpreadConstraints: {{ toJson . }}
+      {{- else }}
       topologySpreadConstraints:
+        {{- range list "kubernetes.io/hostname" "topology.kubernetes.io/zone" }}
         - maxSkew: 1
-          topologyKey: kubernetes.io/hostname
+          topologyKey: {{ . }}
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels:
-              {{- include "meerkat.selector" . | nindent 14 }}
+              {{- include "meerkat.selector" $ | nindent 14 }}
+        {{- end }}
+      {{- end }}
       containers:
         - name: meerkat
-          image: {{ .Values.image.name | quote }}
-          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          {{- include "meerkat.container" . | nindent 10 }}
           args: {{ concat (list "serve" "--kind" .Values.kind) .Values.setupOptions | toStrings | toJson }}
           env:
             - { name: MEERKAT_DOMAIN, value: {{ required "set domain, for example to example.org" .Values.domain | quote }} }
@@ -73,6 +79,9 @@ spec:
               valueFrom:
                 fieldRef: { fieldPath: status.podIP }
             - { name: MEERKAT_ADDRESS, value: "{{ ternary "[$(POD_IP)]" "$(POD_IP)" .Values.ipv6 }}:5290" }
+            {{- range .Values.extraEnv }}
+            - {{ toJson . }}
+            {{- end }}
           ports:
             - { name: https, containerPort: 443 }
             - { name: c2s, containerPort: 5222 }
@@ -88,7 +97,7 @@ spec:
           livenessProbe:
             httpGet: { path: /health, port: probes }
             timeoutSeconds: 5
-            failureThreshold: 60        # ten minutes, because the server does not answer during a restore
+            failureThreshold: 60        # ten minutes
           readinessProbe:
             httpGet: { path: /ready, port: probes }
             periodSeconds: 2
@@ -97,14 +106,14 @@ spec:
             preStop:
               exec:
                 command: [ meerkatctl, cluster, drain, --force ]
-          resources: {{ toJson .Values.resources }}
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: { drop: [ ALL ] }
+          resources: {{ include "meerkat.resources" . }}
           volumeMounts:
             - { name: data, mountPath: /var/lib/meerkat }
+            {{- if (.Values.backup).enabled }}
+            - { name: data, subPath: run, mountPath: /run/meerkat }     # where the job finds the control socket
+            {{- else }}
             - { name: run, mountPath: /run/meerkat }
+            {{- end }}
             - { name: tmp, mountPath: /tmp }
             - { name: settings, mountPath: /etc/meerkat/conf.d, readOnly: true }
             - { name: secrets, mountPath: /etc/meerkat/secrets, readOnly: true }
@@ -113,6 +122,9 @@ spec:
             {{- end }}
             {{- range $i, $name := .Values.extraSecrets }}
             - { name: extra-{{ $i }}, mountPath: "/etc/meerkat/extra/{{ $name }}", readOnly: true }
+            {{- end }}
+            {{- range .Values.extraVolumeMounts }}
+            - {{ toJson . }}
             {{- end }}
       volumes:
         - { name: run, emptyDir: {} }
@@ -135,6 +147,12 @@ spec:
                     {{- with .Values.database.caKey }}
                     - { key: {{ quote . }}, path: db-ca.pem }
                     {{- end }}
+              - secret:
+                  name: {{ .Values.loginSecret | default (include "meerkat.clusterSecret" .) }}
+                  optional: true
+                  items:
+                    - { key: ldap-password, path: ldap-password }
+                    - { key: oidc-secret, path: oidc-secret }
               {{- if .Values.s3.url }}
               - secret:
                   name: {{ required "s3.url needs s3.secret" .Values.s3.secret | quote }}
@@ -148,6 +166,9 @@ spec:
         {{- range $i, $name := .Values.extraSecrets }}
         - name: extra-{{ $i }}
           secret: { secretName: {{ quote $name }}, defaultMode: 288 }
+        {{- end }}
+        {{- range .Values.extraVolumes }}
+        - {{ toJson . }}
         {{- end }}
   volumeClaimTemplates:
     - metadata: { name: data }

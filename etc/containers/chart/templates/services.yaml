@@ -4,7 +4,7 @@ kind: Service
 metadata:
   name: {{ .Release.Name }}-nodes
   labels:
-    {{- include "meerkat.selector" . | nindent 4 }}
+    {{- include "meerkat.labels" . | nindent 4 }}
     app.kubernetes.io/component: nodes
 spec:
   clusterIP: None
@@ -20,13 +20,19 @@ kind: Service
 metadata:
   name: {{ .Release.Name }}
   labels:
-    {{- include "meerkat.selector" . | nindent 4 }}
+    {{- include "meerkat.labels" . | nindent 4 }}
   annotations:
     {{- toYaml .Values.service.annotations | nindent 4 }}
 spec:
   type: {{ .Values.service.type }}
   {{- if ne .Values.service.type "ClusterIP" }}
   externalTrafficPolicy: Local          # limits and bans need the clients' own addresses
+  {{- end }}
+  {{- with .Values.service.loadBalancerIP }}
+  loadBalancerIP: {{ quote . }}
+  {{- end }}
+  {{- with .Values.service.loadBalancerSourceRanges }}
+  loadBalancerSourceRanges: {{ toJson . }}
   {{- end }}
   {{- if eq (toString .Values.service.sessionAffinity) "ClientIP" }}
   sessionAffinity: ClientIP
@@ -49,7 +55,7 @@ kind: ServiceMonitor
 metadata:
   name: {{ .Release.Name }}
   labels:
-    {{- toYaml .Values.serviceMonitor.labels | nindent 4 }}
+    {{- merge (dict) .Values.serviceMonitor.labels (include "meerkat.labels" . | fromYaml) | toYaml | nindent 4 }}
 spec:
   jobLabel: app.kubernetes.io/name
   selector:

@@ -2,6 +2,8 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ .Release.Name }}
+  labels:
+    {{- include "meerkat.labels" . | nindent 4 }}
 data:
   10-chart.yml: |
     {{- include "meerkat.settings" . | nindent 4 }}
