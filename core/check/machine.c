@@ -60,7 +60,7 @@ void mk_check_data_folder(struct mk_check *c, const char *folder)
 	mk_check_disk(c, folder);
 	if (type != NULL)
 		mk_check_report(c, MK_CHECK_WARNING, "disk", folder,
-			"move the data folder to a local disk or a block volume; uploads and backups may stay",
+			"move it to a local disk or a block volume; uploads and backups may stay",
 			"is on %s, where the database and the journal can be damaged", type);
 }
 
