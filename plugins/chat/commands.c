@@ -241,7 +241,8 @@ static const struct mk_arg block_args[] = { BLOCKED,
 static const struct mk_arg push_args[] = { USER,
 	{ "service", MK_ARG_JID | MK_ARG_ANYBODY, false, "the address of the push service" },
 	{ "node", SAID(MK_ARG_TEXT), false, "the device's name at that service" },
-	{ "options", SAID(MK_ARG_OBJECT), true, "texts by name, such as the device's token" }, { 0 } };
+	{ "options", SAID(MK_ARG_OBJECT), true, "texts by name, such as the device's token" },
+	{ "shared", MK_ARG_FLAG, true, "other accounts keep their devices with this device_id" }, { 0 } };
 
 static const struct mk_arg_values values[] = {
 	{ "order", "newest|oldest", NULL, NULL },

@@ -342,6 +342,8 @@ int compose_push(struct mk_cmd *c, struct mk_stanza *s)
 
 	mk_elem_set(enable, "jid", mk_cmd_arg(c, "service"));
 	mk_elem_set(enable, "node", mk_cmd_arg(c, "node"));
+	if (!mk_cmd_flag(c, "shared"))
+		mk_elem_add(enable, "exclusive", "urn:meerkat:push:0");
 	if (r == 0 && given != NULL) {
 		o.form = mk_form_add(enable, "submit", "http://jabber.org/protocol/pubsub#publish-options");
 		mk_json_each(given, add_option, &o);

@@ -8,7 +8,7 @@ modules_push_so_SOURCES = $(push_sources) plugins/push/commands.c plugins/push/d
 	plugins/push/health.c plugins/push/peers.c plugins/push/peers.h plugins/push/portable.c \
 	plugins/push/history.c plugins/push/history.h plugins/push/probe.c plugins/push/probe.h \
 	plugins/push/order.c plugins/push/order.h plugins/push/rules.c plugins/push/rules.h \
-	plugins/push/sender.c plugins/push/sender.h $(json_fit_sources)
+	plugins/push/sender.c plugins/push/sender.h plugins/push/tokens.c $(json_fit_sources)
 modules_push_so_CPPFLAGS = $(PLUGIN_CPPFLAGS)
 modules_push_so_CFLAGS = $(PLUGIN_CFLAGS) $(GNUTLS_CFLAGS)
 modules_push_so_LDFLAGS = $(PLUGIN_LINK)

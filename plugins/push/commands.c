@@ -45,11 +45,6 @@ static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 
 /* ---- push remove --------------------------------------------------------------------------- */
 
-static void on_removed(struct mk_inst *i, struct mk_entity *, const struct mk_jid *user, void *)
-{
-	devices_changed(i, user);
-}
-
 static int run_remove(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 {
 	const char *service = mk_cmd_arg(c, "service");
@@ -67,7 +62,7 @@ static int run_remove(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	if (!exists)
 		return mk_cmd_fail(c, -MK_ENOENT, "%s has no such device", mk_jid_full(user));
 	r = device_disable(st, user, service, node);
-	mk_entity_post(i, user, on_removed, NULL, NULL);
+	devices_changed_by_job(i, user);
 	return r < 0 ? cmd_no_storage(c) : 0;
 }
 

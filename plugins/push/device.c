@@ -203,6 +203,27 @@ static bool has_same_request(const struct mk_value *stored, const struct mk_valu
 	       mk_str_eq(mk_value_str(&stored[D_ENABLE]), mk_value_str(&row[D_ENABLE]));
 }
 
+static struct mk_str stored_token(struct mk_store *st, const struct mk_row *row)
+{
+	struct mk_elem *enable;
+
+	return mk_elem_read(mk_store_arena(st), mk_value_str(&row->v[D_ENABLE]), &enable) == 0
+		? token_of(enable) : MK_STR_NONE;
+}
+
+static int note_token(struct mk_store *st, const struct mk_jid *user, const struct device *d,
+	const struct mk_rows *rows)
+{
+	struct mk_str *tokens = mk_arena_alloc(mk_store_arena(st), (rows->n + 1) * sizeof *tokens);
+	uint32_t n = 1;
+
+	if ((tokens[0] = token_of(d->enable)).n == 0)
+		return 0;
+	for (uint32_t k = 0; k < rows->n; k++)
+		n += (tokens[n] = stored_token(st, &rows->row[k])).n != 0;
+	return tokens_note(st, user, tokens, n);
+}
+
 int device_enable(struct mk_store *st, const struct mk_jid *user, const struct device *d, int64_t max)
 {
 	struct mk_value row[D_COLUMNS] = { mk_text(mk_jid_domain(user)), mk_text(mk_jid_local(user)),
@@ -225,6 +246,8 @@ int device_enable(struct mk_store *st, const struct mk_jid *user, const struct d
 		if (first == NULL || rows.row[n].v[D_SINCE].as.i < first[D_SINCE].as.i)
 			first = rows.row[n].v;
 	}
+	if (!is_same && note_token(st, user, d, &rows) < 0)
+		return -MK_EIO;
 	if (is_new && first != NULL && rows.n >= max &&
 	    mk_store_failure(mk_delete(st, &device_table, first)) < 0)
 		return -MK_EIO;
@@ -242,6 +265,17 @@ int device_disable(struct mk_store *st, const struct mk_jid *user, const char *s
 
 	for (uint32_t n = 0; r == 0 && n < rows.n; n++)
 		if (is_of(rows.row[n].v, service, node))
+			r = mk_store_failure(mk_delete(st, &device_table, rows.row[n].v));
+	return r;
+}
+
+int device_disable_token(struct mk_store *st, const struct mk_jid *user, struct mk_str token)
+{
+	struct mk_rows rows;
+	int r = mk_store_failure(read_all(st, user, &rows));
+
+	for (uint32_t n = 0; r == 0 && n < rows.n; n++)
+		if (mk_str_eq(stored_token(st, &rows.row[n]), token))
 			r = mk_store_failure(mk_delete(st, &device_table, rows.row[n].v));
 	return r;
 }

@@ -55,6 +55,18 @@ int device_is_newer(struct mk_store *st, const struct mk_jid *user, const char *
 int64_t device_count_error(struct mk_store *st, const struct mk_jid *user, const char *service,
 	const char *node, bool is_error);
 
+/* Disables those with this token_of. */
+int device_disable_token(struct mk_store *st, const struct mk_jid *user, struct mk_str token);
+
+/* tokens.c; in jobs, 0 or -MK_EIO */
+extern const struct mk_table token_table;
+/* The option device_id of an <enable/>; n 0: it has none. Any thread. */
+struct mk_str token_of(const struct mk_elem *enable);
+/* Notes that the user has tokens[0], and forgets all that are not among the n. */
+int tokens_note(struct mk_store *st, const struct mk_jid *user, const struct mk_str *tokens, uint32_t n);
+/* Disables the devices with this token of all other accounts in the user's domain. */
+int token_take(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, struct mk_str token);
+
 /* portable.c */
 int device_import_start(struct mk_inst *i);
 

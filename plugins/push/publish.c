@@ -117,6 +117,16 @@ void devices_changed(struct mk_inst *i, const struct mk_jid *user)
 		sm->review(giver, e);
 }
 
+static void on_changed(struct mk_inst *i, struct mk_entity *, const struct mk_jid *user, void *)
+{
+	devices_changed(i, user);
+}
+
+void devices_changed_by_job(struct mk_inst *i, const struct mk_jid *user)
+{
+	mk_entity_post(i, user, on_changed, NULL, NULL);
+}
+
 static void has_counted(struct mk_inst *i, void *data)
 {
 	struct sent *x = data;

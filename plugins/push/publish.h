@@ -49,6 +49,7 @@ void publish_stop(struct mk_inst *i, const struct mk_jid *user, const struct mk_
 	const char *node);
 /* The user's devices have changed in storage. Hibernating sessions that have none any more end. */
 void devices_changed(struct mk_inst *i, const struct mk_jid *user);
+void devices_changed_by_job(struct mk_inst *i, const struct mk_jid *user);
 
 /* health.c */
 extern const struct mk_checks push_checks;

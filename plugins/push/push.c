@@ -889,8 +889,11 @@ static void changed(struct mk_inst *i, struct mk_iq_req *r, int err)
 static int enable(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 {
 	const struct push_conf *c = mk_inst_conf(i);
+	const struct mk_str token = mk_elem_child(mk_iq_payload(r), "exclusive", "urn:meerkat:push:0") != NULL
+		? token_of(mk_iq_payload(r)) : MK_STR_NONE;
+	const int err = token.n != 0 ? token_take(i, st, mk_iq_to(r), token) : 0;
 
-	return device_enable(st, mk_iq_to(r), *mk_iq_data(r), c->max_devices);
+	return err < 0 ? err : device_enable(st, mk_iq_to(r), *mk_iq_data(r), c->max_devices);
 }
 
 static enum mk_verdict refuse(struct mk_iq_req *r, const char *text)
@@ -1081,7 +1084,7 @@ static int start(struct mk_inst *i)
 	return mk_on_message_accepted_skips(i, MK_PRIO_COPY + 50, on_accepted);
 }
 
-static const struct mk_table *const tables[] = { &device_table, NULL };
+static const struct mk_table *const tables[] = { &device_table, &token_table, NULL };
 static const char *const gives[] = { "svc:pubsub-watch/1", "svc:room-notices/1", "svc:sm-wake/1",
 	MK_GIVES_ACCOUNT_FEATURE("push"), NULL };
 static const char *const needs[] = { "?svc:csi/1", "?svc:inbox/1", "?svc:pubsub/1", "?svc:sm/1", NULL };
