@@ -446,6 +446,9 @@ struct mk_str words_of(struct mk_arena *a, const struct mk_elem *message)
 {
 	const char *words = "";
 
+	/* Its body only stands in for it. */
+	if (mk_retraction_target(message, NULL) != NULL)
+		return MK_STR_NONE;
 	for (struct mk_elem *c = mk_elem_first(message); c != NULL; c = mk_elem_next(c))
 		if (mk_elem_is(c, "body", "jabber:client") || mk_elem_is(c, "subject", "jabber:client")) {
 			struct mk_str t = mk_elem_text(c);

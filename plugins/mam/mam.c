@@ -145,12 +145,6 @@ static bool is_room_history(const struct mk_stanza *s)
 	       mk_str_eq(mk_jid_bare(mk_stanza_from(s)), mk_strz(mk_elem_attr(delay, "from")));
 }
 
-static bool retracts(const struct mk_inst *i, const struct mk_ev_stanza *ev)
-{
-	return is_retraction(ev->stanza) && !mk_ev_replays_rows_only(ev) &&
-	       ((const struct mam_conf *)mk_inst_conf(i))->retraction;
-}
-
 static bool is_archived(const struct mk_inst *i, const struct mk_stanza *s, bool is_in)
 {
 	const struct mam_conf *c = mk_inst_conf(i);
@@ -167,6 +161,17 @@ static bool is_archived(const struct mk_inst *i, const struct mk_stanza *s, bool
 		return false;
 	return mk_message_archiving(mk_stanza_elem(s)) >= MK_ARCHIVING_MINOR &&
 	       is_wanted_content(i, mk_stanza_elem(s));
+}
+
+/* Whether it changes earlier entries. A correction changes only what a search finds. */
+static bool retracts(const struct mk_inst *i, const struct mk_ev_stanza *ev)
+{
+	const struct mam_conf *c = mk_inst_conf(i);
+
+	if (is_retraction(ev->stanza))
+		return c->retraction && !mk_ev_replays_rows_only(ev);
+	return c->search && corrected_id(mk_stanza_elem(ev->stanza)) != NULL &&
+	       is_archived(i, ev->stanza, false);
 }
 
 /* Two accounts here whose rows can share a body. */

@@ -355,11 +355,14 @@ enum mk_store_status runs_delete(struct mk_store *st, struct owner o, int64_t be
 bool is_retraction(const struct mk_stanza *s);
 /* In a job: puts a tombstone in the place of the message that ev retracts, in the archive
  * of its sender (is_in) or of its recipient. Both may only name what the sender sent.
- * False: storage has failed; call retract_later on the worker. */
+ * For a correction it calls versions_correct. False: storage has failed; call retract_later on the worker. */
 bool retract(struct mk_inst *i, struct mk_store *st, const struct mk_ev_stanza *ev, bool is_in);
 void retract_later(struct mk_inst *i, const struct mk_ev_stanza *ev, bool is_in);
 /* At the room's home, if what it has sent retracts a message of the same author. */
 void retract_in_room(struct mk_inst *i, const struct mk_jid *room, const struct mk_stanza *sent,
+	struct mk_str author);
+/* The same for a correction: calls versions_correct in a job. */
+void correct_in_room(struct mk_inst *i, const struct mk_jid *room, const struct mk_stanza *sent,
 	struct mk_str author);
 /* In a job: carries out the retractions that the core has kept for this plugin. */
 enum mk_store_status retract_catch_up(struct mk_store *st);
@@ -375,6 +378,9 @@ void retract_step(struct mk_inst *i, struct mk_store *st);
 
 /* The id of the message that this one corrects, or NULL. */
 const char *corrected_id(const struct mk_elem *message);
+/* In a job: search no longer finds the version before this correction. e needs its id, peer and direction. */
+enum mk_store_status versions_correct(struct mk_store *st, struct owner o, const struct entry *e,
+	const struct mk_elem *correction);
 /* In a job: puts the tombstone in the place of e and of its other versions. by_uid is of the retraction. */
 enum mk_store_status versions_replace(struct mk_store *st, struct owner o, const struct entry *e,
 	const struct mk_elem *tombstone, int64_t by_uid);

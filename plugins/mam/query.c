@@ -14,6 +14,8 @@
 #include <pthread.h>
 #include <stdio.h>
 
+#include <meerkat/region.h>
+#include <meerkat/svc/rooms.h>
 #include <meerkat/backlog.h>
 #include <meerkat/hash.h>
 #include <meerkat/list.h>
@@ -394,7 +396,7 @@ static enum mk_store_status read_known(struct query *q, struct mk_store *st, str
 /* Whether rows tell all that is asked for, so that they can be counted. */
 static bool is_exact(const struct query *q)
 {
-	return q->with == NULL && (q->groupchat != 0 || !q->has_groupchat);
+	return q->with == NULL && (!q->has_groupchat || (q->groupchat != 0 && q->range.search == NULL));
 }
 
 static bool can_count(const struct query *q)
@@ -516,7 +518,44 @@ struct reading {
 	mk_usec until;                 /* 0: each entry is a result             */
 	struct gap known, passed;
 	bool is_at_gap;
+	struct mk_store *st;
+	struct id_set rooms, left;     /* that were asked; where the owner is no member */
+	bool has_failed;
 };
+
+struct membership { struct reading *x; struct mk_jid *room; int result; };
+
+static bool ask_room(struct mk_inst *giver, const void *fns, void *arg)
+{
+	struct membership *m = arg;
+
+	if (!mk_claim_is_of(giver, m->room))
+		return true;
+	m->result = ((const struct mk_room_readers_svc *)fns)->may_read(giver, m->x->st, m->room,
+		m->x->q->owner, &(bool){ false });
+	return false;
+}
+
+/* A search leaves out an account's copies from a MUC Light group that it has left. */
+static bool is_of_left_group(struct reading *x, const struct entry *e)
+{
+	if (x->q->range.search == NULL || !(e->flags & BOX_GROUPCHAT))
+		return false;
+	const uint64_t key = mk_hash_str(e->with) | 1;
+	struct membership m = { x, NULL, 1 };
+
+	if (id_set_has(&x->rooms, key))
+		return id_set_has(&x->left, key);
+	if (mk_jid_parse(e->with, &m.room) == 0 && mk_claim_writes_to_accounts(m.room) &&
+	    !mk_region_is_remote(m.room))
+		mk_service_each(NULL, mk_claim_domain(m.room), "room-readers", 1, ask_room, &m);
+	mk_jid_unref(&m.room);
+	x->has_failed |= m.result < 0 && m.result != -MK_ENOENT;
+	id_set_add(&x->rooms, key);
+	if (m.result != 1)
+		id_set_add(&x->left, key);
+	return m.result != 1;
+}
 
 static bool read_entry(void *arg, const struct entry *e)
 {
@@ -530,7 +569,8 @@ static bool read_entry(void *arg, const struct entry *e)
 	if (x->is_at_gap)
 		return false;
 	q->is_complete = x->bytes < PAGE_BYTES && (x->until != 0 || q->n < q->max);
-	if (q->is_complete && (q->with == NULL || !can_skip(e->xml, mk_jid_full(q->with))))
+	if (q->is_complete && (q->with == NULL || !can_skip(e->xml, mk_jid_full(q->with))) &&
+	    !is_of_left_group(x, e))
 		x->bytes += result_make(q, x->request, e);
 	/* Of rows that may be none of the results, one more result tells that there is more. */
 	if (q->n > q->max || (x->until != 0 && mk_now_usec() >= x->until))
@@ -543,9 +583,9 @@ static enum mk_store_status read_page(struct query *q, struct mk_iq_req *r, stru
 {
 	struct box_range range = q->range;
 	struct window left = q->page;
-	struct reading x = { .q = q, .request = r };
+	struct reading x = { .q = q, .request = r, .st = st };
 
-	if (q->with != NULL || q->groupchat == 0) {
+	if (!is_exact(q) || q->groupchat == 0) {
 		x.until = mk_now_usec() + MK_SEARCH_USEC;
 		x.known = gap_of(q);
 		x.passed.query = x.known.query;
@@ -566,7 +606,9 @@ static enum mk_store_status read_page(struct query *q, struct mk_iq_req *r, stru
 		mk_stanza_unref(&q->result[--q->n]);
 	if (range.backward)
 		turn_around(q);
-	return s;
+	id_set_clear(&x.rooms);
+	id_set_clear(&x.left);
+	return x.has_failed ? MK_STORE_RETRY : s;
 }
 
 /* Sets q->count; above COUNT_MAX: there are more than that. */

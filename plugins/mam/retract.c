@@ -232,12 +232,22 @@ static struct retraction retraction_of(const struct mk_ev_stanza *ev, bool is_in
 		.account = is_in ? ev->from : ev->to, .message = mk_stanza_elem(ev->stanza) };
 }
 
+/* t has a correction in place of a wish. Only a search depends on it, so it is not tried again. */
+static bool correct(struct mk_inst *i, struct mk_store *st, const struct retraction *t)
+{
+	const struct entry e = { .id = t->uid, .flags = t->is_in ? BOX_OUT : 0, .with = t->with };
+
+	if (!is_final(versions_correct(st, t->owner, &e, t->message)))
+		mk_log(i, MK_NOTICE, "storage has failed, so a search still finds a corrected text", NULL);
+	return true;
+}
+
 bool retract(struct mk_inst *i, struct mk_store *st, const struct mk_ev_stanza *ev, bool is_in)
 {
 	const struct retraction t = retraction_of(ev, is_in);
 
 	if (t.wish.id == NULL)
-		return true;
+		return correct(i, st, &t);
 	/* The core notes it only later. A row that another node writes after our search must find it. */
 	mk_retraction_note(NULL, &(struct mk_retraction){ .owner = t.account, .message = t.message,
 		.uid = t.uid });
@@ -380,14 +390,14 @@ static void room_work(struct mk_inst *i, struct mk_store *st, void *data)
 {
 	struct in_room *r = data;
 
-	r->is_done = is_final(apply(i, st, &r->t));
+	r->is_done = r->t.wish.id == NULL ? correct(i, st, &r->t) : is_final(apply(i, st, &r->t));
 }
 
 static void room_done(struct mk_inst *i, void *data)
 {
 	struct in_room *r = data;
 
-	if (!r->is_done)
+	if (!r->is_done && r->t.wish.id != NULL)
 		append_row(i, NULL, &r->t);
 	if (r->held != NULL)
 		mk_entity_release(r->held);
@@ -396,26 +406,39 @@ static void room_done(struct mk_inst *i, void *data)
 	mk_free(r);
 }
 
-void retract_in_room(struct mk_inst *i, const struct mk_jid *room, const struct mk_stanza *sent,
-	struct mk_str author)
+static void start_in_room(struct mk_inst *i, const struct mk_jid *room, const struct mk_stanza *sent,
+	struct mk_str author, struct wish w)
 {
-	struct wish w = wish_of(sent);
-	struct in_room *r;
+	struct in_room *r = mk_alloc(sizeof *r);
 
-	/* A MUC room carries out the current form by itself. */
-	if (w.xmlns == NULL || author.n == 0 ||
-	    (strcmp(w.xmlns, NS_RETRACT) == 0 && !mk_claim_writes_to_accounts(room)))
-		return;
-	r = mk_alloc(sizeof *r);
 	r->arena = mk_arena_new();
 	r->room = mk_jid_ref(room);
 	r->t = (struct retraction){ .owner = owner_of(r->room), .uid = mk_stanza_uid(sent),
 		.by_id = mk_stanza_id(sent) != NULL ? mk_arena_strdup(r->arena, mk_stanza_id(sent)) : "",
 		.with = mk_strz(mk_arena_strndup(r->arena, author.p, author.n)),
-		.wish = { w.xmlns, mk_arena_strdup(r->arena, w.id) } };
+		.wish = { w.xmlns, w.id != NULL ? mk_arena_strdup(r->arena, w.id) : NULL },
+		.message = w.id == NULL ? mk_retraction_outline(r->arena, mk_stanza_elem(sent)) : NULL };
 	/* A query that follows finds the tombstone. */
 	r->held = mk_entity_find(room);
 	if (r->held != NULL)
 		mk_entity_hold(r->held);
 	mk_job(i, room_work, room_done, r);
+}
+
+void retract_in_room(struct mk_inst *i, const struct mk_jid *room, const struct mk_stanza *sent,
+	struct mk_str author)
+{
+	const struct wish w = wish_of(sent);
+
+	/* A MUC room carries out the current form by itself. */
+	if (w.xmlns != NULL && author.n != 0 &&
+	    (strcmp(w.xmlns, NS_RETRACT) != 0 || mk_claim_writes_to_accounts(room)))
+		start_in_room(i, room, sent, author, w);
+}
+
+void correct_in_room(struct mk_inst *i, const struct mk_jid *room, const struct mk_stanza *sent,
+	struct mk_str author)
+{
+	if (author.n != 0 && corrected_id(mk_stanza_elem(sent)) != NULL)
+		start_in_room(i, room, sent, author, (struct wish){ NULL, NULL });
 }

@@ -40,8 +40,11 @@ void svc_append_sent(struct mk_inst *i, const struct mk_ev_stanza *ev, const str
 {
 	const struct mam_conf *c = mk_inst_conf(i);
 
-	if (is_wanted_content(i, mk_stanza_elem(sent)) && room_prefs_want(i, owner, mk_stanza_from(sent)))
+	if (is_wanted_content(i, mk_stanza_elem(sent)) && room_prefs_want(i, owner, mk_stanza_from(sent))) {
 		append(i, ev, owner, sent, with, add, arg);
+		if (c->search)
+			correct_in_room(i, owner, sent, with);
+	}
 	if (c->retraction)
 		retract_in_room(i, owner, sent, with);
 }

@@ -1,11 +1,15 @@
 /*
  * mam/versions.c - a retraction covers all versions of a message: the original and its corrections (XEP-0308)
  *
+ * A search finds only the newest.
+ *
  * In jobs. Versions have the same peer and direction. A correction names the original or, from some clients,
  * the correction before it. Their tombstones keep that, so a second attempt finds the same versions.
  */
 #include <meerkat/map.h>
+#include <meerkat/svc/upload.h>
 
+#include "../lib/first-giver/first_giver.h"
 #include "mam.h"
 
 #define ROWS 1000                      /* how far they are looked for, each way */
@@ -16,7 +20,7 @@ struct versions {
 	bool (*fn)(struct versions *v, const struct entry *e, const struct mk_elem *message);
 	struct owner owner;
 	const struct entry *named;
-	const struct mk_elem *tombstone;
+	const struct mk_elem *tombstone;       /* or the correction; it has their author */
 	int64_t until;
 	struct mk_map ids;             /* those by which a correction can name one */
 	const char *corrected;         /* the id that the oldest one so far corrects, or NULL */
@@ -108,6 +112,25 @@ static bool replace_other(struct versions *v, const struct entry *e, const struc
 	if (e->id != v->named->id)
 		replace(v, e, message);
 	return true;
+}
+
+static bool forget_previous(struct versions *v, const struct entry *e, const struct mk_elem *message)
+{
+	find_oldest(v, e, message);
+	if (v->oldest == e->id)
+		v->status = text_forget(v->st, v->owner, e->id);
+	return v->oldest != e->id;
+}
+
+enum mk_store_status versions_correct(struct mk_store *st, struct owner o, const struct entry *e,
+	const struct mk_elem *correction)
+{
+	struct versions v = { .st = st, .owner = o, .named = e, .tombstone = correction,
+		.corrected = corrected_id(correction), .oldest = e->id, .arena = mk_store_arena(st) };
+
+	walk(&v, (struct box_range){ .after = INT64_MIN, .before = e->id, .backward = true },
+		forget_previous);
+	return v.status;
 }
 
 enum mk_store_status versions_replace(struct mk_store *st, struct owner o, const struct entry *e,
