@@ -82,6 +82,24 @@ static bool find_oldest(struct versions *v, const struct entry *e, const struct 
 	return v->corrected != NULL;
 }
 
+/* The room's own archive does this for a member's copy. */
+static bool delete_files(struct versions *v, const struct entry *e, const struct mk_elem *message)
+{
+	const struct mk_str owner = owner_address(mk_store_arena(v->st), v->owner);
+	const bool is_own = e->flags & BOX_OUT;
+	const struct mk_upload_svc *svc;
+	struct mk_jid *author = NULL;
+	struct mk_inst *upload;
+	int r = 0;
+
+	if (!(e->flags & BOX_GROUPCHAT) && mk_jid_parse(is_own ? owner : e->with, &author) == 0 &&
+	    (svc = service_at(mk_jid_domain(author), "upload", &upload)) != NULL &&
+	    svc->size > offsetof(struct mk_upload_svc, message_deleted))
+		r = svc->message_deleted(upload, v->st, author, is_own ? e->with : owner, message);
+	mk_jid_unref(&author);
+	return r == 0;
+}
+
 static void replace(struct versions *v, const struct entry *e, const struct mk_elem *message)
 {
 	struct mk_arena *a = mk_store_arena(v->st);
@@ -90,6 +108,11 @@ static void replace(struct versions *v, const struct entry *e, const struct mk_e
 	/* The other side's job may have replaced it; only ours knows our words. */
 	if (is_tombstone(message) && e != v->named) {
 		v->status = text_forget(v->st, v->owner, e->id);
+		return;
+	}
+	/* First, because only the message names them. */
+	if (!delete_files(v, e, message)) {
+		v->status = MK_STORE_RETRY;
 		return;
 	}
 	if (e != v->named)

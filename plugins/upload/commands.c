@@ -79,16 +79,12 @@ static int find_imported(struct mk_inst *i, struct mk_store *st, const char *url
 
 static int run_remove(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 {
-	const char *url = mk_cmd_arg(c, "url"), *path = strstr(url, UPLOAD_PATH), *name;
-	struct mk_arena *a = mk_store_arena(st);
+	const char *url = mk_cmd_arg(c, "url");
 	struct upload_file f;
-	int r = 0;
+	int r = upload_find_by_url(st, url, &f);
 
-	if (path == NULL || upload_path_read(a, upload_secret(),
-	    upload_unescape(a, mk_strz(path + strlen(UPLOAD_PATH)), '+'), &f.domain, &f.id, &name) < 0)
-		r = find_imported(i, st, url, &f);
 	if (r == -MK_EINVAL)
-		r = upload_direct_find(st, url, &f);
+		r = find_imported(i, st, url, &f);
 	if (r == -MK_EINVAL)
 		return mk_cmd_fail(c, r, "this is no address of an uploaded file");
 	if (r == 0)

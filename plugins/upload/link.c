@@ -101,7 +101,9 @@ const char *upload_slot_write(struct mk_arena *a, const uint8_t secret[UPLOAD_SE
 	char signature[SIGNATURE + 1];
 
 	slot_sign(a, secret, s, signature);
-	return mk_arena_printf(a, "%s&signature=%s", slot_query(a, s), signature);
+	/* The purpose is not signed: it gives no right, and nodes of 0.4.0 can ignore it. */
+	return mk_arena_printf(a, "%s%s&signature=%s", slot_query(a, s),
+		s->is_for_profile ? "&profile=1" : "", signature);
 }
 
 /* The value behind the first "name=" in a query. */
@@ -123,7 +125,7 @@ int upload_slot_read(struct mk_arena *a, const uint8_t secret[UPLOAD_SECRET],
 {
 	struct mk_str signature = value_of(query, "signature");
 	char right[SIGNATURE + 1];
-	struct upload_slot s = { 0 };
+	struct upload_slot s = { .is_for_profile = value_of(query, "profile").n != 0 };
 
 	if (signature.n != SIGNATURE || upload_path_read(a, secret, path, &s.domain, &s.id, &s.name) < 0 ||
 	    mk_parse_int(value_of(query, "size"), 1, INT64_MAX, &s.size) < 0 ||

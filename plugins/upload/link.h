@@ -28,6 +28,7 @@ struct upload_slot {
 	int64_t until_ms;              /* when the slot ends; wall              */
 	int64_t expires_ms;            /* when the file goes; 0 = never         */
 	bool has_own_expiry;           /* of an export; `keep` never changes it */
+	bool is_for_profile;           /* no deletion of a message takes it along */
 };
 /* As expires_ms: never, unless the `keep` that waits takes effect. Older nodes take it for the year 9999. */
 #define UPLOAD_NO_EXPIRY_YET INT64_C(253370764800000)

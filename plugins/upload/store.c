@@ -23,7 +23,7 @@
 
 #include "../lib/text/text.h"
 
-enum { F_DOMAIN, F_ID, F_OWNER, F_NAME, F_TYPE, F_SIZE, F_EXPIRES, F_WHOLE, F_NODE, F_COLUMNS };
+enum { F_DOMAIN, F_ID, F_OWNER, F_NAME, F_TYPE, F_SIZE, F_EXPIRES, F_WHOLE, F_NODE, F_MESSAGE, F_COLUMNS };
 static const struct mk_column columns[] = {
 	{ "domain", MK_TEXT, MK_COL_PARTITION },
 	{ "id", MK_INT, MK_COL_SORT },             /* mk_uid: the time is in it */
@@ -34,10 +34,11 @@ static const struct mk_column columns[] = {
 	{ "expires", MK_INT, 0 },                  /* ms since 1970; 0 = never  */
 	{ "whole", MK_INT, 0 },
 	{ "node", MK_TEXT, 0 },                    /* that wrote it, or upload_file.object */
+	{ "message", MK_INT, MK_COL_NULL },        /* absent: kept; since version 2 */
 	{ 0 }
 };
 const struct mk_table upload_table = {
-	.size = sizeof upload_table, .version = 1, .name = "upload_file", .columns = columns,
+	.size = sizeof upload_table, .version = 2, .name = "upload_file", .columns = columns,
 	.user = "owner",
 	.needs = MK_NEEDS(MK_NEED_CONDITIONS), .traits = MK_HOME_REGION,
 	.addresses = MK_ADDRESSES(
@@ -172,6 +173,7 @@ void upload_read_row(struct mk_arena *a, const struct mk_value *v, struct upload
 		.domain = value_text(a, &v[F_DOMAIN]), .user = owner, .name = value_text(a, &v[F_NAME]),
 		.type = value_text(a, &v[F_TYPE]), .node = value_text(a, &v[F_NODE]),
 		.is_whole = v[F_WHOLE].as.i != 0,
+		.message = v[F_MESSAGE].type != 0 ? v[F_MESSAGE].as.i : UPLOAD_KEPT,
 	};
 	out->object = is_direct(v) ? out->node : NULL;
 }
@@ -186,6 +188,18 @@ int upload_find(struct mk_store *st, struct mk_arena *a, const char *domain, int
 	if (r == 0)
 		upload_read_row(a, row.v, out);
 	return r;
+}
+
+int upload_find_by_url(struct mk_store *st, const char *url, struct upload_file *out)
+{
+	struct mk_arena *a = mk_store_arena(st);
+	const char *path = strstr(url, UPLOAD_PATH), *domain, *name;
+	int64_t id;
+
+	if (path == NULL || upload_path_read(a, upload_secret(),
+	    upload_unescape(a, mk_strz(path + strlen(UPLOAD_PATH)), '+'), &domain, &id, &name) < 0)
+		return upload_direct_find(st, url, out);
+	return upload_find(st, a, domain, id, out);
 }
 
 int upload_list(struct mk_store *st, const char *domain, const char *owner, int64_t before, uint32_t limit,
@@ -263,6 +277,9 @@ static int write_row(struct mk_store *st, const struct upload_slot *s, const cha
 		[F_EXPIRES] = mk_int(s->expires_ms != UPLOAD_NO_EXPIRY_YET ? s->expires_ms : 0),
 		[F_WHOLE] = mk_int(is_whole),
 		[F_NODE] = mk_textz(object != NULL ? object : node),
+		/* Only imported files have a negative id, or an expiry of their own. */
+		[F_MESSAGE] = s->is_for_profile || s->id < 0 || s->has_own_expiry ? mk_absent()
+			: mk_int(UPLOAD_UNATTACHED),
 	};
 	enum mk_store_status put = mk_put(st, &upload_table, row, expect);
 
@@ -291,6 +308,19 @@ int upload_shorten(struct mk_store *st, const char *domain, int64_t id, int64_t 
 		return mk_store_failure(s);
 	memcpy(v, row.v, sizeof v);
 	v[F_EXPIRES] = mk_int(expires_ms);
+	return mk_store_code(mk_put(st, &upload_table, v, row.version));
+}
+
+int upload_attach(struct mk_store *st, const char *domain, int64_t id, int64_t message)
+{
+	struct mk_value v[F_COLUMNS] = { mk_textz(domain), mk_int(id) };
+	struct mk_row row;
+	enum mk_store_status s = mk_get(st, &upload_table, v, &row);
+
+	if (s != MK_STORE_OK)
+		return mk_store_code(s);
+	memcpy(v, row.v, sizeof v);
+	v[F_MESSAGE] = mk_int(v[F_MESSAGE].as.i == UPLOAD_UNATTACHED ? message : UPLOAD_KEPT);
 	return mk_store_code(mk_put(st, &upload_table, v, row.version));
 }
 

@@ -276,7 +276,7 @@ static enum mk_verdict on_request(struct mk_inst *i, struct mk_iq_req *r)
 	*s = (struct upload_slot){ .id = mk_uid(), .domain = mk_arena_strndup(a, domain.p, domain.n),
 		.user = user, .name = upload_name_clean(a, name),
 		.type = type != NULL ? type : "", .size = size, .until_ms = mk_wall_ms() + c->slot_timeout,
-		.expires_ms = expires };
+		.expires_ms = expires, .is_for_profile = mk_elem_child(e, "profile", NS_PURPOSE) != NULL };
 	if (*user != UPLOAD_COMPONENT && c->per_day == 0 && c->quota == 0 && c->files_per_day == 0 &&
 	    c->max_files == 0 && c->total_quota == 0 && !c->direct) {
 		grant(i, r, s);
@@ -405,7 +405,7 @@ static int start(struct mk_inst *i)
 		on_request, NULL };
 	static const struct mk_removal_handler removal = { .size = sizeof removal,
 		.reasons = MK_REMOVAL_ACCOUNT | MK_REMOVAL_DATA, .erase = on_removal };
-	static const struct mk_upload_svc service = { sizeof service, url_setting };
+	static const struct mk_upload_svc service = { sizeof service, url_setting, upload_message_deleted };
 	int r;
 
 	if ((r = mk_claim_add(i, &claim)) < 0 ||
@@ -416,6 +416,7 @@ static int start(struct mk_inst *i)
 	    (r = mk_disco_feature(i, MK_DISCO_SERVICE, NS_PURPOSE "#profile")) < 0 ||
 	    (r = mk_disco_feature(i, MK_DISCO_SERVICE, NS_PURPOSE "#ephemeral")) < 0 ||
 	    (r = mk_disco_extend(i, MK_DISCO_SERVICE, false, disco_form)) < 0 ||
+	    (r = mk_on_stanza_in(i, MK_PRIO_LAST - 1, MK_M_MESSAGE, upload_on_message)) < 0 ||
 	    (r = mk_removal_handle(i, &removal)) < 0 ||
 	    (r = mk_service_offer(i, MK_GUESTS, 1, &upload_guests)) < 0 ||
 	    (r = mk_service_offer(i, "upload", 1, &service)) < 0 ||

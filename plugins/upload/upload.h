@@ -89,7 +89,10 @@ struct upload_file {
 	const char *domain, *user, *name, *type, *node;
 	const char *object;            /* its name in the external store (direct.c), or NULL */
 	bool is_whole;                 /* all of it has come                    */
+	int64_t message;               /* a hash of the one that has it, or one of these: */
 };
+/* Kept are files in several messages, of profiles, and those whose messages are not known. */
+enum { UPLOAD_KEPT = -1, UPLOAD_UNATTACHED };
 
 /* A file as the folder or the bucket lists it. */
 struct upload_found {
@@ -124,6 +127,8 @@ void upload_read_row(struct mk_arena *a, const struct mk_value *v, struct upload
 int upload_shorten(struct mk_store *st, const char *domain, int64_t id, int64_t expires_ms);
 /* 0 also if the file is gone. */
 int upload_set_node(struct mk_store *st, const struct mk_row *row, const char *node);
+/* Its owner has attached it to this message. */
+int upload_attach(struct mk_store *st, const char *domain, int64_t id, int64_t message);
 int upload_delete_row(struct mk_store *st, const char *domain, int64_t id);
 /* The rows of n > 0 files, in the job's arena; NULL for each that has none. -MK_EIO. */
 int upload_find_many(struct mk_store *st, const struct upload_found *found, uint32_t n,
@@ -131,6 +136,8 @@ int upload_find_many(struct mk_store *st, const struct upload_found *found, uint
 /* Strings are of a. -MK_ENOENT, -MK_EIO. */
 int upload_find(struct mk_store *st, struct mk_arena *a, const char *domain, int64_t id,
 	struct upload_file *out);
+/* The same for a URL of ours. -MK_EINVAL: it is none, or that of an imported file. */
+int upload_find_by_url(struct mk_store *st, const char *url, struct upload_file *out);
 /* The same in the first of n domains that has it. */
 int upload_find_any(struct mk_store *st, struct mk_arena *a, const char *const *domains, uint32_t n,
 	int64_t id, struct upload_file *out);
@@ -231,6 +238,13 @@ int upload_check_deleted(struct mk_store *st, const struct upload_slot *s);
 /* Adds the deleted files of the last 24 hours. owner: the domain and the user. */
 int upload_add_deleted(struct mk_store *st, const struct mk_value *owner, struct upload_use *use);
 int upload_menu_start(struct mk_inst *i);
+
+/* ---- attached.c: files go with their messages -------------------------------------------------- */
+
+enum mk_verdict upload_on_message(struct mk_inst *i, struct mk_ev_stanza *ev);
+/* As in mk_upload_svc. */
+int upload_message_deleted(struct mk_inst *i, struct mk_store *st, const struct mk_jid *author,
+	struct mk_str chat, const struct mk_elem *message);
 
 /* ---- owner.c: whose bucket it is; all in jobs -------------------------------------------------- */
 

@@ -12,6 +12,10 @@ struct mk_upload_svc {
 	uint32_t size;
 	/* The setting `url`, which may contain @HOST@, or "". Valid until the callback returns. */
 	const char *(*url)(struct mk_inst *i);
+	/* In a job, before a message to the bare address `chat` is deleted for everybody: deletes the files
+	 * that its author has uploaded, and has attached to no other message. 0 or an error. */
+	int (*message_deleted)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *author,
+		struct mk_str chat, const struct mk_elem *message);
 };
 
 MK_END_DECLS
