@@ -202,7 +202,8 @@ static enum mk_verdict on_in(struct mk_inst *i, struct mk_ev_stanza *ev)
 	return MK_NEXT;
 }
 
-/* The kinds chat and members. Of all notices about a member, only her own one causes the latter. */
+/* The kinds chat and members. Of all notices about a member, only her own one causes the latter. The same
+ * holds for her read mark in a group, or a message's events would grow with the square of its readers. */
 static void tell_chat(struct happening h, const struct mk_ev_stanza *ev)
 {
 	const bool is_group = mk_stanza_type(ev->stanza) == MK_TYPE_GROUPCHAT;
@@ -217,9 +218,11 @@ static void tell_chat(struct happening h, const struct mk_ev_stanza *ev)
 	if ((h.data = form = mk_chat_json(h.message, mk_jid_bare(ev->to), h.id)) == NULL)
 		return;
 	const bool is_members = mk_json_get(form, "members") != NULL;
+	const bool is_others_mark = is_group && mk_streq(json_optional_at(form, "kind"), "read") &&
+		!mk_str_eq(mk_jid_resource(ev->from), mk_jid_bare(ev->to));
 
 	h.kind = is_members ? "members" : "chat";
-	if (!is_members || mk_light_affiliation(h.message, ev->to) != NULL)
+	if (is_members ? mk_light_affiliation(h.message, ev->to) != NULL : !is_others_mark)
 		happened(&h);
 	mk_json_free(&form);
 }

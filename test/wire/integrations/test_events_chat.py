@@ -58,7 +58,7 @@ def test_the_examples_pass_unchanged(start: Start, web_service: Any, connect: An
         return got
     for example in EXAMPLES:
         form = example["json"]
-        if form is not None and form["kind"] == "members":
+        if form is not None and (form["kind"], form["type"]) in (("members", "group"), ("read", "group")):
             continue
         stanza = re.sub(r"<stanza-id [^>]*/>| from='[^']*'", "", example["stanza"])
         # A deletion would empty events that still wait.
@@ -91,6 +91,20 @@ def test_an_event_says_whether_its_recipient_was_online(
         ("chat", "groupchat", alice.bare, True), ("chat", "groupchat", bob.bare, True),
         ("chat", "groupchat", absent.jid, False), ("chat", "groupchat", asleep.bare, False),
         ("chat", "chat", absent.jid, False)}
+
+
+def test_a_read_mark_in_a_group_is_one_event(start: Start, web_service: Any, online: Any) -> None:
+    s = start("chat")
+    people = online(s, 3)
+    room = create(people[0], *(c.bare for c in people[1:]))
+    for c in people:
+        c.send("<message to='%s' type='groupchat' id='%s'><displayed xmlns='urn:xmpp:chat-markers:0' id='1'/>"
+               "</message>" % (ROOM, c.bare))
+        c.until(lambda e: e.get("id") == c.bare)
+    room.say(people[0], "end")
+    for c in people:
+        assert [(e["data"]["kind"], e["data"]["from"]) for e in events(web_service, 2, c.bare)] == [
+            ("read", c.bare), ("message", people[0].bare)]
 
 
 def test_each_change_of_a_member_is_one_event(start: Start, web_service: Any, online: Any) -> None:
