@@ -108,6 +108,7 @@ struct history_query {
 	bool is_group, is_forward;
 	int64_t after, before; /* ids, exclusive; 0: no bound */
 	int64_t limit;         /* of rows */
+	int64_t messages;      /* a limit of the rows of that kind, or 0 */
 	int64_t depth;         /* entries to look at */
 	const char *own;       /* only the user's own entry with this client_id, or its refusal; or NULL */
 	const char *id;        /* only the entry with this id in a group; or NULL */

@@ -162,12 +162,16 @@ static int read_page(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, s
 static int run_history(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 {
 	const bool is_forward = mk_streq(mk_cmd_arg(c, "order"), "oldest");
+	const bool counts_messages = mk_cmd_arg(c, "messages") != NULL;
+	const int64_t messages = mk_cmd_arg_int(c, "messages", 0);
 	struct mk_str question;
 	struct page p;
 	const int r = read_page(i, c, st, &p);
 
 	if (r < 0)
 		return r;
+	if (counts_messages && (messages < 1 || messages > PAGE_ROWS))
+		return mk_cmd_fail(c, -MK_EINVAL, "'messages' must be from 1 to %d", PAGE_ROWS);
 	const struct history_query h = {
 		.user = p.parties.user,
 		.with = p.parties.with,
@@ -175,7 +179,8 @@ static int run_history(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 		.is_forward = is_forward,
 		.after = is_forward ? p.after : 0,
 		.before = is_forward ? 0 : p.after,
-		.limit = p.limit,
+		.limit = counts_messages && mk_cmd_arg(c, "limit") == NULL ? HISTORY_DEPTH : p.limit,
+		.messages = messages,
 		.depth = HISTORY_DEPTH,
 	};
 	const struct mk_jid *owner = history_question(scratch(st), &h, &question);
@@ -229,7 +234,9 @@ static const struct mk_arg edit_args[] = { MESSAGE, CONTENT, CLIENT_ID, { 0 } };
 static const struct mk_arg message_args[] = { MESSAGE, CLIENT_ID, { 0 } };
 static const struct mk_arg unblock_args[] = { BLOCKED, { 0 } };
 static const struct mk_arg history_args[] = { CHAT, PAGE,
-	{ "order", MK_ARG_TEXT, true, "which come first (newest)" }, { 0 } };
+	{ "order", MK_ARG_TEXT, true, "which come first (newest)" },
+	{ "messages", MK_ARG_INT, true, "in place of a limit: up to 100 messages, and what lies between" },
+	{ 0 } };
 static const struct mk_arg react_args[] = { MESSAGE,
 	{ "reactions", SAID(MK_ARG_LIST), false, "all of the user's emojis for it" }, CLIENT_ID, { 0 } };
 static const struct mk_arg set_args[] = { CHAT,

@@ -31,6 +31,7 @@ const struct mk_jid *history_question(struct mk_arena *a, const struct history_q
 	mk_json_put(o, "after", mk_json_new_int(h->after));
 	mk_json_put(o, "before", mk_json_new_int(h->before));
 	mk_json_put(o, "limit", mk_json_new_int(h->limit));
+	mk_json_put(o, "messages", mk_json_new_int(h->messages));
 	mk_json_put(o, "depth", mk_json_new_int(h->depth));
 	put_text(o, "own", h->own);
 	put_text(o, "id", h->id);
@@ -46,6 +47,7 @@ struct reader {
 	int membership; /* as may_read returns it */
 	struct mk_json *rows;
 	size_t bytes;
+	int64_t messages;
 	/* The last batch, oldest first. form is NULL for an entry that is not shown. */
 	struct {
 		int64_t id;
@@ -116,7 +118,8 @@ static void add_to_batch(void *reader, const struct mk_archive_entry *e)
 
 static bool is_full(const struct reader *r)
 {
-	return (int64_t)mk_json_count(r->rows) >= r->query.limit || r->bytes >= PAGE_BYTES;
+	return (int64_t)mk_json_count(r->rows) >= r->query.limit || r->bytes >= PAGE_BYTES ||
+		(r->query.messages != 0 && r->messages == r->query.messages);
 }
 
 /* Moves the batch to the rows until they are full. Returns the id of the last entry that it has passed. */
@@ -135,6 +138,7 @@ static int64_t take_batch(struct reader *r)
 		passed = r->batch[at].id;
 		if (form != NULL) {
 			r->bytes += mk_json_write(mk_store_arena(r->st), form).n;
+			r->messages += mk_streq(json_optional_at(form, "kind"), "message");
 			mk_json_put(r->rows, NULL, form);
 		}
 	}
@@ -236,6 +240,7 @@ struct mk_json *history_read(struct mk_inst *i, struct mk_store *st, const struc
 		.after = json_int_at(question, "after"),
 		.before = json_int_at(question, "before"),
 		.limit = json_int_at(question, "limit"),
+		.messages = json_int_at(question, "messages"),
 		.depth = json_int_at(question, "depth"),
 		.own = json_optional_at(question, "own"),
 		.id = json_optional_at(question, "id"),
