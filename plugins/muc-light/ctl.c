@@ -287,7 +287,8 @@ COMMAND_AT(MK_CMD_THIS_REGION, list, "muc-light list", "GET /domains/{domain}/li
 	"Lists the rooms of a domain, or of a user.", list_args, .result = "[room, name]")
 {
 	const struct light_conf *conf = mk_inst_conf(i);
-	const struct mk_jid *domain = mk_cmd_arg_jid(c, "domain"), *user = mk_cmd_arg_jid(c, "user");
+	const struct mk_jid *user = mk_cmd_arg_jid(c, "user");
+	const struct mk_jid *domain = mk_cmd_arg(c, "domain") != NULL ? mk_cmd_arg_jid(c, "domain") : user;
 	const struct mk_jid *after = mk_cmd_arg_jid(c, "after");
 	struct mk_str *rooms = NULL, from = after != NULL ? mk_jid_bare(after) : MK_STR_NONE;
 	int64_t most = mk_cmd_arg_int(c, "limit", LIST);
@@ -388,6 +389,18 @@ static int check_member(struct mk_cmd *c, struct mk_store *st, const struct mk_j
 	return state == MK_ADDRESS_IS_UNDECIDED ? cmd_no_storage(c) : 0;
 }
 
+/* Takes r. */
+static int list_members(struct mk_cmd *c, struct room *r)
+{
+	for (uint32_t k = 0; k < r->occupants.n; k++) {
+		mk_cmd_row(c);
+		mk_cmd_str(c, "jid", mk_jid_full(r->occupants.v[k].jid));
+		mk_cmd_str(c, "affiliation", aff_name((enum aff)r->occupants.v[k].is));
+	}
+	room_unref(&r);
+	return 0;
+}
+
 static const struct mk_arg affil_args[] = { ROOM_ARG,
 	{ "jid", MK_ARG_JID | MK_ARG_ANYBODY, true, "the user whose affiliation to change" },
 	{ "affiliation", MK_ARG_TEXT, true, "owner, member, or none, which removes the user" }, { 0 } };
@@ -417,15 +430,7 @@ COMMAND(affiliation, "muc-light affiliation",
 		return wanted(i, c, st, &w);
 	}
 	r = read_room(c, st, &err);
-	if (r == NULL)
-		return err;
-	for (uint32_t k = 0; k < r->occupants.n; k++) {
-		mk_cmd_row(c);
-		mk_cmd_str(c, "jid", mk_jid_full(r->occupants.v[k].jid));
-		mk_cmd_str(c, "affiliation", aff_name((enum aff)r->occupants.v[k].is));
-	}
-	room_unref(&r);
-	return 0;
+	return r != NULL ? list_members(c, r) : err;
 }
 
 static const struct mk_arg config_args[] = { ROOM_ARG,
@@ -491,6 +496,18 @@ COMMAND(destroy, "muc-light destroy", "DELETE /light-rooms/{room}",
 	return mk_cmd_flag(c, "dry-run") ? run_info(i, c, st) : wanted(i, c, st, &w);
 }
 
+#define ID_ARG { "id", MK_ARG_TEXT, false, "the message's id in the room" }
+
+static const struct mk_arg delete_args[] = { ROOM_ARG, ID_ARG, { 0 } };
+COMMAND(delete, "muc-light delete-message", "DELETE /light-rooms/{room}/messages/{id}",
+	"Deletes a message for everybody, also after its author has left.", delete_args)
+{
+	int err;
+	struct room *r = read_room(c, st, &err);
+
+	return r != NULL ? moderate(i, c, st, r) : err;
+}
+
 /* ---- in the name of a member ------------------------------------------------------------------ */
 
 #define MEMBER_COMMAND(id, words, route, text, arg_list, ...) \
@@ -536,6 +553,57 @@ MEMBER_COMMAND(member, "muc-light member", "GET /accounts/{user}/light-rooms/{ro
 	mk_cmd_str(c, "affiliation", aff_name(affs_of(&r->occupants, mk_cmd_arg_jid(c, "user"))));
 	room_unref(&r);
 	return 0;
+}
+
+static const struct mk_arg joined_args[] = {
+	{ "user", MK_ARG_JID, false, "the bare JID of the account" },
+	{ "after", MK_ARG_JID | MK_ARG_ANYBODY, true, "begin after this room" },
+	{ "limit", MK_ARG_INT, true, "the largest number of rooms (100)" }, { 0 } };
+COMMAND_FOR(MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT, MK_CMD_THIS_REGION, joined, "muc-light joined",
+	"GET /accounts/{user}/light-rooms", "Lists the rooms of an account's own domain that it is in.",
+	joined_args, .result = "[room, name]")
+{
+	return run_list(i, c, st);
+}
+
+MEMBER_COMMAND(members, "muc-light members", "GET /accounts/{user}/light-rooms/{room}/members",
+	"Lists the members of a room, for one of them.", member_args, .result = "[jid, affiliation]")
+{
+	int err;
+	struct room *r = read_own_room(i, c, st, &err);
+
+	return r != NULL ? list_members(c, r) : err;
+}
+
+MEMBER_COMMAND(leave, "muc-light leave", "DELETE /accounts/{user}/light-rooms/{room}",
+	"Lets a member leave a room.", member_args, .result = NULL)
+{
+	struct wish w;
+	int err;
+	struct room *r = read_own_room(i, c, st, &err);
+
+	if (r == NULL)
+		return err;
+	room_unref(&r);
+	w = wish_of(c, AFFILIATE);
+	w.by = mk_jid_to_bare(mk_cmd_arg_jid(c, "user"));
+	affs_add(&w.affs, w.by, AFF_NONE, 0);
+	return wanted(i, c, st, &w);
+}
+
+static const struct mk_arg moderate_args[] = { MEMBER_ARGS, ID_ARG, { 0 } };
+MEMBER_COMMAND(moderate, "muc-light moderate", "DELETE /accounts/{user}/light-rooms/{room}/messages/{id}",
+	"Lets an owner delete anybody's message for everybody.", moderate_args, .result = NULL)
+{
+	int err;
+	struct room *r = read_own_room(i, c, st, &err);
+
+	if (r == NULL)
+		return err;
+	if (affs_of(&r->occupants, mk_cmd_arg_jid(c, "user")) == AFF_OWNER)
+		return moderate(i, c, st, r);
+	room_unref(&r);
+	return mk_cmd_fail(c, -MK_EPERM, "only an owner of the room may do that");
 }
 
 static const struct mk_arg invite_args[] = { MEMBER_ARGS,
@@ -590,4 +658,5 @@ MEMBER_COMMAND(configure, "muc-light configure", "PATCH /accounts/{user}/light-r
 
 const struct mk_command *const light_commands[] = { &command_list, &command_count, &command_member,
 	&command_invite, &command_configure, &command_info, &command_affiliation,
-	&command_config, &command_create, &command_destroy, NULL };
+	&command_config, &command_create, &command_destroy, &command_delete, &command_joined,
+	&command_members, &command_leave, &command_moderate, NULL };

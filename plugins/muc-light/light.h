@@ -211,6 +211,11 @@ void send_to_all(struct mk_inst *i, const struct mk_ev_stanza *ev, struct mk_sta
 	const struct affs *l);
 enum mk_verdict message_handle(struct mk_inst *i, struct room *r, struct mk_ev_stanza *ev);
 
+/* ---- moderate.c ---------------------------------------------------------------------- */
+
+/* In a command: deletes the message that its argument `id` names. Takes r. */
+int moderate(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, struct room *r);
+
 /* ---- post.c -------------------------------------------------------------------------- */
 
 int  posts_start(struct mk_inst *i);

@@ -88,6 +88,7 @@ SERVICE, PEP, IN_LIGHT = "pubsub.{domain}", "{node_owner}", {"room": "{light}"}
 MAKE_ROOM = Command("muc create", {"owner": "{room_owner}"})
 WRITE = Command("message write", {"text": "word", "type": "chat"})
 SEND = Command("chat send", {"text": "word"})
+SEND_TO_GROUP = Command("chat send", {"user": "{room_owner}", "with": "{light}", "text": "word"})
 ADD_CONTACT = query(None, "jabber:iq:roster", "<item jid='{other}'/>")  # this also logs the user in
 ENABLE_PUSH = Iq(None, "<enable xmlns='urn:xmpp:push:0' jid='push.{domain}' node='{node}'/>")
 # The steps of a family, in their order. Its other commands take the place of the dots, or else come last.
@@ -141,6 +142,9 @@ FAMILIES: dict[str, list[Any]] = {
                   Command("muc-light invite", IN_LIGHT | {"user": "{room_owner}"}),
                   Command("muc-light affiliation",
                           IN_LIGHT | {"jid": "m{k}@{domain}", "affiliation": "member"}),
+                  Command("muc-light leave", IN_LIGHT | {"user": "m{k}@{domain}"}),
+                  SEND_TO_GROUP, Command("muc-light delete-message", IN_LIGHT),
+                  SEND_TO_GROUP, Command("muc-light moderate", IN_LIGHT | {"user": "{room_owner}"}),
                   Command("muc-light config", IN_LIGHT | {"fields": "roomname=a{k}"}),
                   Command("muc-light configure",
                           IN_LIGHT | {"user": "{room_owner}", "fields": "roomname=b{k}"}),

@@ -105,6 +105,7 @@ LAST = f"""
     storage erase u100003@{DOMAIN}
     last remove-old {DOMAIN} --days 1 --limit 3
     muc destroy
+    muc-light leave
     muc-light destroy
     account unregister
     account import site.xml --address {ANN}
@@ -123,7 +124,8 @@ COPY = "storage copy main spare"
 # The site lacks what these work on, so they may refuse.
 MAY_REFUSE = ("cluster *", "quarantine drop", "quarantine retry", "push remove", "push test", "http logout",
               "upload adopt", "upload claim", "upload remove", "upload delete-file", "invite own-create",
-              "invite own-revoke", "aside export", "aside erase")
+              "invite own-revoke", "aside export", "aside erase", "muc-light delete-message",
+              "muc-light moderate")
 
 
 class Commands:
