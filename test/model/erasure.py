@@ -27,7 +27,7 @@ class ErasureModel(Model):
         super().__init__(*args)
         self.erased = {}         # Copy -> the step that erased it
         self.editable = collections.defaultdict(list)    # (account, peer) -> [[message, its corrections...]]
-        self.corrected = set()   # texts that a search need not find any more
+        self.unfound = set()     # corrected texts and retractions, which a search need not find
         self.waiting = collections.defaultdict(set)      # account -> texts that no session has been sent
 
     def _erase(self, text, holder, places, step):
@@ -108,7 +108,7 @@ class ErasureModel(Model):
         m, versions = self._edit(device, peer)
         for account in purged:
             self._note(account, peer, "maybe read")
-        self.corrected.update(version.text for version in versions)
+        self.unfound.update(version.text for version in versions)
         versions.append(m)
         # A correction changes no count of unread messages.
         for history in (h for account in self.accounts.values() for h in account.inbox.values()):
@@ -119,6 +119,7 @@ class ErasureModel(Model):
         m, versions = self._edit(device, peer)
         self._stop_editing(versions[0])
         m.pushes.clear()         # a retraction wakes nobody
+        self.unfound.add(m.text)
         for version in versions:
             version.live.clear()         # a session that resumes gets it without content
             for holder in [owner(device), peer] if peer in ACCOUNTS else [peer]:
@@ -236,7 +237,7 @@ class ErasureSteps(BaseStory):
                         and account in (m.to, owner(m.sender)) and device.finds(m.text)):
                     yield Failure("not erased", "a search of %s finds %s" % (account, m.text))
             for m in [m for m in checks.promised(self) if m.is_archived and m.recipients == {account}
-                      and m.kind == "chat" and m.text not in self.model.corrected][:1]:
+                      and m.kind == "chat" and m.text not in self.model.unfound][:1]:
                 if not device.finds(m.text):
                     yield Failure("not archived", "a search of %s does not find %s" % (account, m.text))
 
