@@ -47,7 +47,7 @@ libcluster_a_SOURCES += cluster/replica/backup.c cluster/replica/confirm.c clust
 	cluster/replica/tail.c cluster/replica/tail.h \
 	cluster/adapter/message_failover.c cluster/adapter/message_replicas.c cluster/adapter/replicas.h \
 	cluster/adapter/session_failover.c cluster/adapter/session_ids.c cluster/adapter/session_ids.h \
-	cluster/adapter/replayed.c cluster/adapter/session_replicas.c
+	cluster/adapter/replay_order.c cluster/adapter/replayed.c cluster/adapter/session_replicas.c
 libcluster_a_SOURCES += cluster/adapter/saved_replicas.c cluster/adapter/spool.c cluster/adapter/spool.h \
 	cluster/adapter/spool_review.c cluster/adapter/kept_records.c
 libcluster_a_SOURCES += cluster/adapter/shortage.c cluster/adapter/shortage.h

@@ -235,6 +235,7 @@ static const struct mk_cluster_ops ops = {
 	.node_tenure_of = mk_node_tenure_of,
 	.node_was_at = mk_node_was_at,
 	.session_failover_awaits_replay = mk_session_failover_awaits_replay,
+	.replay_order_hold = mk_replay_order_hold,
 	.is_open_anywhere = mk_adapter_is_open_anywhere,
 	.route_to_node = mk_adapter_route_to_node,
 	.route_to_home = mk_adapter_route_to_home,

@@ -71,7 +71,9 @@ void mk_session_replicas_restore(struct mk_entity *e, struct mk_str replica);
 
 /* Completes ops with the backup side, and registers the set. ops is NULL without session_copies. */
 struct mk_replica_set *mk_session_failover_init(struct mk_replica_ops *ops);
-/* True while messages from or to an account or room of a lost node may still be on their way. Workers. */
+/* True while messages from or to a lost node may still be on their way. Workers. */
+bool mk_session_failover_is_gathering(void);
+/* The same, if that node was the home of this account or room. */
 bool mk_session_failover_awaits_replay(const struct mk_jid *entity);
 /* The same, unless the account is open again. */
 bool mk_session_failover_delays_login(const struct mk_jid *account);
@@ -79,5 +81,10 @@ bool mk_session_failover_delays_login(const struct mk_jid *account);
 void mk_session_failover_begin(int peer);
 /* True if this node has taken the account over, but its worker has not restored it yet. Any thread. */
 bool mk_session_failover_is_pending(uint64_t account);
+
+/* ---- replay_order.c -------------------------------------------------------------------- */
+
+/* p's recipient awaits a replay. Takes p and holds the recipient until then, unless it has a session. */
+bool mk_replay_order_hold(struct mk_parcel *p);
 
 #endif

@@ -72,9 +72,11 @@ bool mk_session_failover_is_pending(uint64_t account)
 	return is_found;
 }
 
+bool mk_session_failover_is_gathering(void) { return atomic_load(&losses) != 0; }
+
 bool mk_session_failover_awaits_replay(const struct mk_jid *entity)
 {
-	return MK_UNLIKELY(atomic_load(&losses) != 0) && mk_node_was_at(entity, MK_CLUSTER_ALL);
+	return MK_UNLIKELY(mk_session_failover_is_gathering()) && mk_node_was_at(entity, MK_CLUSTER_ALL);
 }
 
 bool mk_session_failover_delays_login(const struct mk_jid *account)

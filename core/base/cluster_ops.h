@@ -26,6 +26,7 @@ struct mk_greeting;
 struct mk_inst;
 struct mk_jid;
 struct mk_pack;
+struct mk_parcel;
 struct mk_pool;
 struct mk_replica;
 struct mk_replica_item;
@@ -121,6 +122,8 @@ struct mk_cluster_ops {
 	bool (*node_was_at)(const struct mk_jid *bare, int node);
 	/* True while the journal of a lost node, which was the entity's home, may not have been replayed. */
 	bool (*session_failover_awaits_replay)(const struct mk_jid *bare);
+	/* Then: takes p, and holds its recipient until the replay, unless that has a session. Its worker. */
+	bool (*replay_order_hold)(struct mk_parcel *p);
 	bool (*is_open_anywhere)(const struct mk_jid *bare);
 	/* The route to a node that is or was reachable. */
 	struct mk_away *(*route_to_node)(int node);

@@ -767,6 +767,14 @@ static bool is_for_nobody(const struct mk_stanza *s)
 	       s->from != NULL && mk_domain_of(s->from) != NULL;
 }
 
+/* Takes p if earlier messages of its recipient may still come from a lost node's journal. A room that people
+ * enter has those in its replica. */
+static bool awaits_replay(struct mk_parcel *p, const struct mk_domain *d)
+{
+	return MK_UNLIKELY(mk_cluster->session_failover_awaits_replay(p->to)) && p->to->local_n != 0 &&
+	       (d != NULL || mk_claim_writes_to_accounts(p->to)) && mk_cluster->replay_order_hold(p);
+}
+
 /* At the home of p->to: runs stanza_deliver and what follows. */
 static void deliver(struct mk_parcel *p, struct mk_entity *e)
 {
@@ -782,8 +790,8 @@ static void deliver(struct mk_parcel *p, struct mk_entity *e)
 		mk_parcel_free(p);
 		return;
 	}
-	if (MK_UNLIKELY(mk_cluster != NULL) && d != NULL && s->match == MK_M_MESSAGE &&
-	    mk_outage_queue_await_login(p, e))
+	if (MK_UNLIKELY(mk_cluster != NULL) && s->match == MK_M_MESSAGE &&
+	    (awaits_replay(p, d) || (d != NULL && mk_outage_queue_await_login(p, e))))
 		return;
 	if (MK_UNLIKELY(p->kind == &redeliveries || mk_recheck_may_be_due(s))) {
 		if (awaits_recheck(p))

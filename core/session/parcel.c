@@ -178,6 +178,8 @@ static bool is_too_much(const struct mk_parcel *p, const struct mk_entity *e)
 	if (MK_LIKELY(e->queue_n < MK_QUEUE_OTHERS) || p->kind->refuse == NULL)
 		return false;
 	mk_assert(p->stanza != NULL);  /* nothing else can be refused           */
+	if (p->stanza->flags & MK_STANZA_REPLAYED)
+		return false;          /* a node has acknowledged it            */
 	return p->stanza->match & (MK_M_MESSAGE | MK_M_IQ) || e->queue_n >= 10 * MK_QUEUE_OTHERS;
 }
 
