@@ -5,12 +5,21 @@
 
 #include "chunk.h"
 
-enum { CHUNK_BYTES = 128 << 10 };
+#include <meerkat/memory.h>
+
+enum { CHUNK_BYTES = 128 << 10, RECORD_BYTES_HIGH = 8 << 20 };
 
 /* A record takes an arena, with the entry in base64. */
 static int64_t record_memory(uint32_t stanzas, uint32_t bytes)
 {
 	return stanzas * INT64_C(1024) + bytes * INT64_C(3);
+}
+
+int64_t record_bytes_high(void)
+{
+	const int64_t share = mk_memory_limit() / 16;
+
+	return share < RECORD_BYTES_HIGH ? share : RECORD_BYTES_HIGH;
 }
 
 struct chunk *chunk_new(struct outbound *o, enum batch_kind kind, int64_t sequence, int64_t time_ms)

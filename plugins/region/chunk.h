@@ -72,6 +72,8 @@ void chunk_add(struct outbound *o, enum batch_kind kind, int64_t sequence, struc
 	struct mk_stanza *record);
 /* A chunk in no list, for a row. Its entries are not copied. */
 struct chunk *chunk_of_row(struct outbound *o, const struct spool_row *row);
+/* With more record_bytes, chunks go to the table even while the link is up. */
+int64_t record_bytes_high(void);
 /* The table has it, so it needs no memory until it is sent. */
 void chunk_is_stored(struct outbound *o, struct chunk *c);
 /* It is acknowledged or given up: takes it out of the queue, and has its row deleted. */

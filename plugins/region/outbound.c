@@ -17,6 +17,7 @@ enum {
 	WINDOW_BYTES = 2 << 20,
 	RECORD_BYTES_MAX = 64 << 20,   /* reached only while the database is away */
 	VOLATILE_BYTES_MAX = 32 << 20,
+	BEHIND_MS = 100,               /* the shortage while the table is behind */
 	DIAL_AGAIN_MS = 200,
 	URGENT_MS = 5000,              /* for a connection to a region that seems reachable */
 };
@@ -331,6 +332,8 @@ enum mk_verdict outbound_add(struct peer *p, struct mk_ev_stanza *ev)
 	}
 	if (p->out->shortage != 0 && kind == BATCH_DURABLE && ev->from != NULL)
 		pace_sender(ev->from, p->out->shortage);
+	if (p->out->record_bytes > 2 * record_bytes_high() && kind == BATCH_DURABLE && ev->from != NULL)
+		pace_sender(ev->from, BEHIND_MS);
 	put_u64(&w, (uint64_t)sequence);
 	entry_put(&w, &e);
 	entry = (struct mk_str){ w.p + sizeof sequence, w.n - sizeof sequence };

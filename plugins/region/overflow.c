@@ -11,7 +11,6 @@
 
 enum {
 	STORE_AFTER_MS = 1000,         /* while the link is down                */
-	RECORD_BYTES_HIGH = 8 << 20,   /* while it is up                        */
 	JOB_CHUNKS = 256,
 	JOB_BYTES = 2 << 20,
 	JOB_DELETES = 1000,
@@ -213,8 +212,8 @@ static bool is_to_store(const struct peer *p, const struct chunk *c)
 	if (p->is_stopping)
 		return true;
 	if (o->is_up)
-		return o->record_bytes > RECORD_BYTES_HIGH && !c->is_sent;
-	return o->record_bytes > RECORD_BYTES_HIGH ||
+		return o->record_bytes > record_bytes_high() && !c->is_sent;
+	return o->record_bytes > record_bytes_high() ||
 	       mk_now_usec() - c->made >= STORE_AFTER_MS * INT64_C(1000);
 }
 
@@ -272,7 +271,7 @@ static bool may_have_work(const struct peer *p)
 	if (o->obsolete_n != 0 || needs_reads(o))
 		return true;
 	return !mk_list_empty(&o->unstored) &&
-	       (p->is_stopping || !o->is_up || o->record_bytes > RECORD_BYTES_HIGH);
+	       (p->is_stopping || !o->is_up || o->record_bytes > record_bytes_high());
 }
 
 bool overflow_run(struct peer *p)

@@ -219,6 +219,7 @@ class FullJournal(Shortage):
     def lasting(self, site: Site) -> Iterator[None]:
         account = site.account("filler%d-" % len(site.home.accounts), site.home, site.home.other)
         filler = site.log_in(site.home, account, "tcp+sm").available()
+        time.sleep(1)  # His login reads the archive, and must not meet the lock.
         reader = Reader().start(filler)
         with site.db.locked(site.schema, "archive_box"):
             for k in range(100):

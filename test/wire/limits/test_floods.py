@@ -171,14 +171,15 @@ def play(way, shortage, amount, *settings):
             site.measure_heap()
             flood.is_over = True
 
+        # A MUC room keeps nothing for one occupant. While he does not read, the other one stands in.
+        is_excused = shortage is SHORTAGES["unread"] and "@conference." in sender.to
+
         def unanswered():
-            # A MUC room keeps nothing for one occupant. While he does not read, the other one stands in.
-            is_excused = shortage is SHORTAGES["unread"] and "@conference." in sender.to
             return sender.accepted - {*got, *(sender.reader.got if is_excused else ())} - errors
 
         has_ended = flood.has_ended()
-        # A headline is dropped while its recipient's queue is full, so he first reads what waits there.
-        while way.is_headline and happens(lambda before=got.total(): got.total() > before, 1):
+        # These are dropped while their recipient's queue is full, so he first reads what waits there.
+        while (way.is_headline or is_excused) and happens(lambda before=got.total(): got.total() > before, 1):
             pass
         last = has_ended and flood.send_one()
         if last:
