@@ -93,7 +93,8 @@ static int send_message(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st
 			ID_BYTES);
 	if (mk_streq(mk_cmd_arg(c, "id"), ""))
 		return mk_cmd_fail(c, -MK_EINVAL, "'id' is empty");
-	if (lacks_recipient(c, st, p.with))
+	/* What somebody has written before his account was removed can still be read. */
+	if (compose != compose_marker && lacks_recipient(c, st, p.with))
 		return mk_cmd_fail(c, -MK_ENOENT, "%s: no such account", mk_jid_full(p.with));
 	struct mk_stanza *s = mk_stanza_new(MK_MESSAGE, p.is_group ? "groupchat" : "chat", p.user, p.with);
 

@@ -36,6 +36,9 @@ static struct mk_json *row_of(const struct listing *l, const struct mk_inbox_ent
 	struct mk_json *row = mk_json_object();
 	char until[32];
 
+	/* The inbox keeps what is left of a deleted message if the chat has no other. */
+	if (mk_json_bool(mk_json_get(last, "deleted"), false))
+		mk_json_free(&last);
 	mk_time_format(until, e->state.muted);
 	mk_json_put(row, "chat", mk_json_new_text(e->with));
 	put_text(row, "type", type == CHAT_GROUP ? "group" : "direct");

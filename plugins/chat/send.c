@@ -314,7 +314,8 @@ void on_send(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity
 		.ids = mk_json_object(),
 	};
 	x->awaits_recipient = !x->is_group && !recipients_has_passed(x->pair) &&
-		mk_domain_type(x->with) != NULL;
+		mk_domain_type(x->with) != NULL &&
+		mk_elem_child(mk_stanza_elem(s), "displayed", MK_NS_CHAT_MARKERS) == NULL;
 	put_text(x->ids, "client_id", mk_stanza_id(s));
 	put_text(x->ids, "id", x->is_group ? NULL : mk_stanza_id(s));
 	/* A verdict finds its send among those that are under way. */

@@ -2,12 +2,14 @@
  * inbox/copies.c - the inbox's part of mk_copies_delete. In jobs.
  *
  * A conversation is removed with its last message. It only loses the content if the user has muted it, which
- * a new one would not be, or if the purge is a room's and so not the user's own.
+ * a new one would not be, if the purge is a room's and so not the user's own, or if retention covers a group
+ * that she is in.
  */
 #include <meerkat/move.h>
 #include <meerkat/region.h>
 #include <stdatomic.h>
 
+#include "../lib/first-giver/first_giver.h"
 #include "inbox.h"
 
 /* No purge by this process covers a higher id. */
@@ -25,13 +27,32 @@ static struct mk_str emptied(struct mk_arena *a, struct mk_str xml)
 	return mk_elem_write(a, message);
 }
 
-bool entry_forget(struct mk_arena *a, const struct mk_deletion *d, struct entry *e)
+/* With remove_on_kicked, the conversation of a MUC Light room ends with her membership. */
+static bool is_own_group(const struct mk_jid *account, const struct entry *e)
 {
-	const struct mk_str was = e->message;
-	const bool stays = mk_deletion_is_of_room(d) || e->muted >= mk_retention_ms();
+	const struct mk_inst *i = giver_at(mk_jid_domain(account), "inbox");
+	struct mk_jid *with = NULL;
+	const bool is = i != NULL && is_exact(i) && !mk_str_eqz(e->box, "bin") &&
+		((const struct inbox_conf *)mk_inst_conf(i))->remove_on_kicked &&
+		mk_jid_parse(e->with, &with) == 0 && mk_jid_is_bare(with) &&
+		mk_claim_writes_to_accounts(with);
 
-	e->message = stays ? emptied(a, was) : MK_STR_NONE;
-	return e->message.p != was.p;
+	mk_jid_unref(&with);
+	return is;
+}
+
+bool entry_forget(struct mk_arena *a, const struct mk_jid *account, const struct mk_deletion *d,
+	struct entry *e)
+{
+	const struct entry was = *e;
+	const bool stays = mk_deletion_is_of_room(d) || e->muted >= mk_retention_ms() ||
+		(d->reason == MK_DELETE_EXPIRED && is_own_group(account, e));
+
+	e->message = stays ? emptied(a, was.message) : MK_STR_NONE;
+	/* Only the purge of one author leaves earlier messages. */
+	if (e->unread != 0 && e->message.p != was.message.p && counts_exactly(account))
+		e->unread = mk_deletion_is_of_room(d) && d->peer.n != 0 ? e->unread - 1 : 0;
+	return e->message.p != was.message.p;
 }
 
 static int covers(struct mk_store *st, const struct mk_deletion *d, const struct mk_value *row, int64_t id)
@@ -43,23 +64,51 @@ static int covers(struct mk_store *st, const struct mk_deletion *d, const struct
 		with.n != 0 && memchr(with.p, '/', with.n) == NULL });
 }
 
+/* A purge may also take unread messages from a conversation whose last one stays. */
+static int needs_recount(struct mk_store *st, const struct mk_deletion *d, const struct mk_value *row,
+	const struct affected *x)
+{
+	if (d->reason != MK_DELETE_PURGED)
+		return 0;
+	if (mk_deletion_is_of_room(d) && d->peer.n != 0)
+		return x->loses_last || (x->e.unread != 0 && mk_str_eq(x->e.with, mk_jid_bare(d->owner)));
+	return !x->loses_last && x->e.unread != 0 ? covers(st, d, row, x->e.position + 1) : 0;
+}
+
 static int remove_page(struct mk_store *st, const struct mk_deletion *d, const struct mk_rows *page,
 	uint64_t *removed)
 {
-	const struct mk_value **rows = mk_arena_alloc(mk_store_arena(st), page->n * sizeof *rows);
+	struct affected *v = mk_arena_alloc(mk_store_arena(st), page->n * sizeof *v);
+	struct mk_jid *account = account_of(page->row[0].v);
 	uint32_t n = 0;
 	int r = 0;
 
-	for (uint32_t k = 0; r >= 0 && k < page->n; k++)
-		if ((r = covers(st, d, page->row[k].v, page->row[k].v[ENTRY_ID].as.i)) > 0)
-			rows[n++] = page->row[k].v;
-	struct mk_jid *account = r >= 0 && n != 0 ? account_of(rows[0]) : NULL;
+	for (uint32_t k = 0; account != NULL && r >= 0 && k < page->n; k++) {
+		struct entry trial;
+
+		row_read(page->row[k].v, &trial);
+		v[n].e = trial;
+		r = covers(st, d, page->row[k].v, trial.id);
+		v[n].loses_last = r > 0 && entry_forget(mk_store_arena(st), account, d, &trial);
+		r = r < 0 ? r : needs_recount(st, d, page->row[k].v, &v[n]);
+		v[n].needs_recount = r > 0 && counts_exactly(account);
+		n += v[n].loses_last || v[n].needs_recount;
+	}
 	/* The rows of an account that moves are being copied or erased, and its next region expires them. */
-	if (account != NULL && !mk_region_is_remote(account) &&
+	if (r >= 0 && n != 0 && !mk_region_is_remote(account) &&
 	    (d->reason == MK_DELETE_PURGED || !mk_account_is_moving(account)))
-		r = mk_store_code(entries_forget(st, account, d, rows, n, removed));
+		r = mk_store_code(entries_forget(st, account, d, v, n, removed));
 	mk_jid_unref(&account);
 	return r < 0 ? r : 0;
+}
+
+/* A purge, for a search of the rows that have later messages too. */
+struct widened { struct mk_deletion search; const struct mk_deletion *purge; };
+
+static int remove_widened(struct mk_store *st, const struct mk_deletion *search, const struct mk_rows *page,
+	uint64_t *removed)
+{
+	return remove_page(st, ((const struct widened *)search)->purge, page, removed);
 }
 
 static int merge_page(struct mk_store *st, const struct mk_deletion *d, const struct mk_rows *page,
@@ -78,6 +127,7 @@ static int merge_page(struct mk_store *st, const struct mk_deletion *d, const st
 
 static int remove_copies(struct mk_inst *i, struct mk_store *st, const struct mk_deletion *d, uint64_t *n)
 {
+	struct widened wide = { *d, d };
 	const uint64_t before = *n;
 	int r = 0;
 
@@ -88,11 +138,12 @@ static int remove_copies(struct mk_inst *i, struct mk_store *st, const struct mk
 		r = mk_deletion_each_page(st, d, &inbox_news, merge_page, n);
 		if (!d->is_dry_run)
 			purged_until = mk_uid();
+		wide.search.until = INT64_MAX;
 	}
 	if (r == 0)
-		r = mk_deletion_each_page(st, d, &inbox_entry, remove_page, n);
+		r = mk_deletion_each_page(st, &wide.search, &inbox_entry, remove_widened, n);
 	if (r == 0)
-		r = mk_deletion_each_page(st, d, &inbox_bin, remove_page, n);
+		r = mk_deletion_each_page(st, &wide.search, &inbox_bin, remove_widened, n);
 	if (d->reason == MK_DELETE_EXPIRED)
 		mk_metric_add(i, EXPIRED, (int64_t)(*n - before));
 	return r;
@@ -135,7 +186,7 @@ enum mk_store_status entry_check_purged(struct mk_store *st, const struct mk_jid
 		r = mk_tombstone_is_purged(st, peer, MK_STR_NONE, e->id);
 	}
 	if (r > 0)
-		entry_forget(mk_store_arena(st), &d, e);
+		entry_forget(mk_store_arena(st), account, &d, e);
 	mk_jid_unref(&peer);
 	return r < 0 ? MK_STORE_RETRY : MK_STORE_OK;
 }

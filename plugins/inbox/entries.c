@@ -45,17 +45,19 @@ static const struct mk_column entry_columns[] = { OWNER,
 	{ "muted", MK_INT, 0 },                /* until, ms since 1970          */
 	{ "message", MK_TEXT, 0 },
 	{ "usec", MK_INT, MK_COL_NULL },       /* since version 2               */
+	{ "read_id", MK_INT, MK_COL_NULL },    /* entry.position; since version 3 */
+	{ "newest", MK_INT, MK_COL_NULL },     /* since version 3               */
 	{ 0 }
 };
-enum { ID = 2, WITH, BOX, IS_UNREAD, UNREAD, MUTED, MESSAGE, USEC, COLUMNS };
-const struct mk_table inbox_entry = { .size = sizeof inbox_entry, .version = 2,
+enum { ID = 2, WITH, BOX, IS_UNREAD, UNREAD, MUTED, MESSAGE, USEC, POSITION, NEWEST, COLUMNS };
+const struct mk_table inbox_entry = { .size = sizeof inbox_entry, .version = 3,
 	.name = "inbox_entry", .columns = entry_columns, .flags = MK_TABLE_OWNED,
 	.needs = MK_NEEDS(MK_NEED_BATCH | MK_NEED_CONDITIONS), .group = "inbox", .feature = "inbox",
 	.addresses = MK_ADDRESSES(
 		{ "peer message", MK_ADDRESS_KEPT, "another user's inbox" },
 		{ "box", MK_ADDRESS_NONE, NULL }) };
 /* Binned conversations have their own table, since it is emptied by age. */
-const struct mk_table inbox_bin = { .size = sizeof inbox_bin, .version = 2, .name = "inbox_bin",
+const struct mk_table inbox_bin = { .size = sizeof inbox_bin, .version = 3, .name = "inbox_bin",
 	.columns = entry_columns, .flags = MK_TABLE_OWNED | MK_TABLE_TIME,
 	.needs = MK_NEEDS(MK_NEED_BATCH | MK_NEED_CONDITIONS), .group = "inbox", .feature = "inbox",
 	.addresses = MK_ADDRESSES(
@@ -82,11 +84,24 @@ struct mk_jid *account_of(const struct mk_value *row)
 	return j;
 }
 
-static void row_read(const struct mk_value *v, struct entry *e)
+static void advance(int64_t *id, int64_t to) { *id = to > *id ? to : *id; }
+
+static void read_all(struct entry *e)
+{
+	e->unread = 0;
+	advance(&e->position, e->id);
+}
+
+void row_read(const struct mk_value *v, struct entry *e)
 {
 	*e = (struct entry){ .id = v[ID].as.i, .with = mk_value_str(&v[WITH]),
 		.box = mk_value_str(&v[BOX]), .message = mk_value_str(&v[MESSAGE]),
-		.unread = v[UNREAD].as.i, .muted = v[MUTED].as.i, .usec = int_or_zero(&v[USEC]) };
+		.unread = v[UNREAD].as.i, .muted = v[MUTED].as.i, .usec = int_or_zero(&v[USEC]),
+		.position = int_or_zero(&v[POSITION]), .newest = int_or_zero(&v[NEWEST]) };
+	/* Imports and older nodes write neither. */
+	advance(&e->newest, e->id);
+	if (e->unread == 0)
+		read_all(e);
 }
 
 static void row_write(const struct mk_jid *account, const struct entry *e, struct mk_value *v)
@@ -101,6 +116,8 @@ static void row_write(const struct mk_jid *account, const struct entry *e, struc
 	v[MUTED] = mk_int(e->muted);
 	v[MESSAGE] = mk_text(e->message);
 	v[USEC] = mk_int(e->usec);
+	v[POSITION] = mk_int(e->position);
+	v[NEWEST] = mk_int(e->newest);
 }
 
 static const struct mk_table *table_of(const struct entry *e)
@@ -129,6 +146,7 @@ enum mk_store_status entry_find(struct mk_store *st, const struct mk_jid *accoun
 
 struct talk {
 	struct entry was, is;          /* message.n 0: there is no such conversation */
+	struct doubts doubts;          /* those that remain are stored as a delta */
 	bool has_replays;
 	bool is_changed, has_left;     /* the archive                           */
 };
@@ -163,45 +181,122 @@ static enum mk_store_status talk_get(struct work *w, struct mk_str with, struct 
 
 static bool is_there(const struct entry *e) { return e->message.n != 0; }
 
-static bool is_last_message(struct mk_arena *a, const struct entry *e, struct mk_str id)
+static bool is_last_message(struct mk_arena *a, const struct entry *e, const char *id)
 {
 	struct mk_elem *message;
 
-	return is_there(e) && mk_elem_read(a, e->message, &message) == 0 &&
-	       is_marked(message, mk_arena_strndup(a, id.p, id.n));
+	return mk_elem_read(a, e->message, &message) == 0 && is_marked(message, id);
 }
 
-static void mark(struct mk_arena *a, struct entry *e, struct mk_str id)
+static bool has_message(const struct work *w, const struct entry *e)
 {
-	if (e->unread != 0 && is_last_message(a, e, id))
-		e->unread = 0;
+	struct mk_elem *last;
+
+	return is_there(e) && mk_elem_read(mk_store_arena(w->st), e->message, &last) == 0 &&
+	       kind_of(last, w->account) >= ENTRY_CORRECTION;
 }
 
-/* v is a correction, a moderation or a retraction that only concerns the last message. */
-static void amend(const struct work *w, struct entry *e, const struct mk_value *v)
+static void doubt(const struct work *w, struct talk *t, int64_t id)
+{
+	if (counts_exactly(w->account))
+		t->doubts.id = id;
+}
+
+/* The marker with the uid `id` names the entry `target`. A room's and an archive's ids are uids. */
+static void mark(const struct work *w, struct talk *t, struct mk_str target, int64_t id)
 {
 	struct mk_arena *a = mk_store_arena(w->st);
-	struct mk_str message = mk_value_str(&v[NEWS_MESSAGE]);
+	struct entry *e = &t->is;
+	struct marker *m;
+	int64_t uid;
 
-	if (!(v[NEWS_FLAGS].as.i & NEWS_IS_CORRECTION)) {
-		retract_last(a, w->account, e, message, v[NEWS_ID].as.i);
-	} else if (v[NEWS_ID].as.i > e->id && correct_last(a, e, message)) {
-		e->id = v[NEWS_ID].as.i;
+	if (e->unread == 0 || target.n == 0)
+		return;
+	m = mk_arena_alloc(a, sizeof *m);
+	*m = (struct marker){ mk_arena_strndup(a, target.p, target.n), id, t->doubts.markers };
+	if (counts_exactly(w->account) && mk_parse_int(target, 1, id, &uid) == 0)
+		advance(&e->position, uid);
+	if (e->position >= e->id || is_last_message(a, e, m->target)) {
+		read_all(e);
+	} else {
+		t->doubts.markers = m;
+		doubt(w, t, id);
+	}
+}
+
+/* v is a correction or a retraction, or has the doubts of an earlier merge. */
+static void amend(const struct work *w, struct talk *t, const struct mk_value *v)
+{
+	struct mk_arena *a = mk_store_arena(w->st);
+	const struct mk_str message = mk_value_str(&v[NEWS_MESSAGE]);
+	const int64_t flags = v[NEWS_FLAGS].as.i, id = v[NEWS_ID].as.i;
+	struct entry *e = &t->is;
+
+	if (flags & NEWS_IS_CORRECTION) {
+		if (id > e->newest && correct_last(a, e, message, id))
+			e->newest = id;
+		return;
+	}
+	if (flags & NEWS_IS_DOUBT && v[NEWS_READ].type != 0)
+		mark(w, t, mk_value_str(&v[NEWS_READ]), id);
+	retract_last(a, w->account, e, message, v[NEWS_LAST].as.i);
+	if (message.n != 0) {
+		t->doubts.retraction = message;
+		t->doubts.retraction_id = v[NEWS_LAST].as.i;
+	}
+	if (e->unread != 0 || !has_message(w, e))
+		doubt(w, t, id);
+}
+
+/* Whether v was merged before. A retraction does no harm the second time, but an older node may have made it
+ * the last message. */
+static bool is_repeat(const struct entry *e, const struct mk_value *v)
+{
+	const int64_t flags = v[NEWS_FLAGS].as.i, last = v[NEWS_LAST].as.i;
+
+	if ((flags & (NEWS_IS_MODERATION | NEWS_IS_CORRECTION)) == NEWS_IS_MODERATION)
+		return last == e->id && !(flags & NEWS_IS_DOUBT);
+	/* The journal also replays deltas that were merged before the crash. */
+	if (flags & NEWS_IS_AGAIN && v[NEWS_ID].as.i <= e->newest)
+		return true;
+	/* Another node may write a delta after it was merged here: it repeats a write whose answer was lost,
+	 * or its row comes later than the replay of the same message. */
+	return v[NEWS_MESSAGE].type != 0 && (last == e->id || last == e->newest);
+}
+
+static void enter_message(const struct work *w, struct talk *t, const struct mk_value *v)
+{
+	const int64_t flags = v[NEWS_FLAGS].as.i, id = v[NEWS_LAST].as.i;
+	struct entry *e = &t->is;
+
+	if (!is_there(e)) {
+		advance(&e->position, v[NEWS_ID].as.i - 1);
+		if (!(flags & NEWS_IS_BINNED))
+			e->box = MK_STR("inbox");
+	}
+	advance(&e->newest, id);
+	if (!(flags & NEWS_IS_NOTICE) && mk_str_eqz(e->box, "archive")) {
+		e->box = MK_STR("inbox");
+		t->has_left = true;
+	}
+	/* She has joined a room, which may have messages. */
+	if (flags & NEWS_IS_DOUBT)
+		doubt(w, t, v[NEWS_ID].as.i);
+	if (id > e->id && (!(flags & NEWS_IS_NOTICE) || flags & NEWS_IS_DOUBT || !has_message(w, e))) {
+		e->id = id;
 		e->usec = int_or_zero(&v[NEWS_USEC]);
+		e->message = mk_value_str(&v[NEWS_MESSAGE]);
 	}
 }
 
 static void enter(struct work *w, struct talk *t, const struct mk_value *v)
 {
-	int64_t flags = v[NEWS_FLAGS].as.i;
+	const int64_t flags = v[NEWS_FLAGS].as.i;
+	const struct mk_str read = v[NEWS_READ].type != 0 ? mk_value_str(&v[NEWS_READ]) : MK_STR_NONE;
 	struct entry *e = &t->is;
+	int64_t reset;
 
-	/* The journal also replays deltas that were merged before the crash. */
-	if (flags & NEWS_IS_AGAIN && v[NEWS_ID].as.i <= e->id)
-		return;
-	/* Another node may write a delta after it was merged here: it repeats a write whose answer was lost,
-	 * or its row comes later than the replay of the same message. */
-	if (v[NEWS_MESSAGE].type != 0 && v[NEWS_LAST].as.i == e->id && !(flags & NEWS_IS_MODERATION))
+	if (is_repeat(e, v))
 		return;
 	t->is_changed = true;
 	t->has_replays |= (flags & NEWS_IS_AGAIN) != 0;
@@ -210,57 +305,89 @@ static void enter(struct work *w, struct talk *t, const struct mk_value *v)
 		e->unread = 1;
 	} else if (flags & NEWS_IS_MODERATION) {
 		if (is_there(e))
-			amend(w, e, v);
+			amend(w, t, v);
 		return;
 	}
 	if (flags & NEWS_IS_OVER || (flags & NEWS_IS_BACK && mk_str_eqz(e->box, "bin")))
 		*e = (struct entry){ .with = e->with };
-	if (v[NEWS_READ].type != 0 && is_there(e))
-		mark(mk_store_arena(w->st), e, mk_value_str(&v[NEWS_READ]));
-	if (flags & NEWS_IS_RESET)
-		e->unread = 0;
+	if (flags & NEWS_IS_RESET) {
+		read_all(e);
+		if (mk_parse_int(read, 1, v[NEWS_LAST].as.i, &reset) == 0)
+			advance(&e->position, reset);
+	} else if (is_there(e)) {
+		mark(w, t, read, v[NEWS_ID].as.i);
+	}
 	e->unread += v[NEWS_UNREAD].as.i;
 	if (flags & NEWS_IS_BINNED && (is_there(e) || v[NEWS_MESSAGE].type != 0))
 		e->box = MK_STR("bin");
-	if (v[NEWS_MESSAGE].type == 0)
-		return;
-	if (!is_there(e) && !(flags & NEWS_IS_BINNED))
-		e->box = MK_STR("inbox");
-	if (mk_str_eqz(e->box, "archive")) {
-		e->box = MK_STR("inbox");
-		t->has_left = true;
-	}
-	if (v[NEWS_LAST].as.i > e->id) {
-		e->id = v[NEWS_LAST].as.i;
-		e->usec = int_or_zero(&v[NEWS_USEC]);
-		e->message = mk_value_str(&v[NEWS_MESSAGE]);
-	}
+	if (v[NEWS_MESSAGE].type != 0)
+		enter_message(w, t, v);
+	if (e->unread == 0)
+		read_all(e);
 }
 
-static void fulfil(struct mk_arena *a, struct talk *t, const struct wish *w)
+static void fulfil(struct talk *t, const struct wish *w)
 {
 	struct entry *e = &t->is;
 
 	t->is_changed = true;
 	if (w->box != NULL)
 		e->box = mk_strz(w->box);
-	if (w->read == 1)
-		e->unread = 0;
-	else if (w->read == 0 && e->unread == 0)
+	if (w->read == 1) {
+		read_all(e);
+	} else if (w->read == 0 && e->unread == 0) {
 		e->unread = 1;
-	if (w->displayed != NULL)
-		mark(a, e, mk_strz(w->displayed));
+		e->position = e->id - 1;
+	}
 	if (w->muted >= 0)
 		e->muted = w->muted;
 }
 
-/* One batch, in the job's arena. The deltas are its last rows. */
+/* is_lazy: whoever reads the conversation next may do it. may_remain: doubts can be stored. */
+static enum mk_store_status clear_doubts(const struct work *w, struct talk *t, bool is_lazy, bool may_remain)
+{
+	const struct marker *markers = t->doubts.markers;
+	int r = 0;
+
+	if (t->doubts.id != 0 && is_there(&t->is))
+		r = is_lazy && may_remain && (markers == NULL || markers->next == NULL)
+			? 1 : recount(w->st, w->account, &t->is, &t->doubts);
+	if (r == 0 || !may_remain)
+		t->doubts.id = 0;
+	return r < 0 && !may_remain ? MK_STORE_RETRY : MK_STORE_OK;
+}
+
+static const struct mk_value *doubts_row(const struct work *w, const struct talk *t)
+{
+	struct mk_value *v = mk_arena_alloc(mk_store_arena(w->st), NEWS_COLUMNS * sizeof *v);
+
+	v[0] = mk_text(mk_jid_domain(w->account));
+	v[1] = mk_text(mk_jid_local(w->account));
+	v[NEWS_ID] = mk_int(t->doubts.id);
+	v[NEWS_WITH] = mk_text(t->is.with);
+	v[NEWS_FLAGS] = mk_int(NEWS_IS_MODERATION | NEWS_IS_DOUBT);
+	v[NEWS_UNREAD] = mk_int(0);
+	v[NEWS_LAST] = mk_int(t->doubts.retraction.n != 0 ? t->doubts.retraction_id : t->doubts.id);
+	v[NEWS_READ] = mk_textz(t->doubts.markers != NULL ? t->doubts.markers->target : "");
+	v[NEWS_MESSAGE] = mk_text(t->doubts.retraction.n != 0 ? t->doubts.retraction : MK_STR(""));
+	return v;
+}
+
+static bool is_overwritten(const struct work *w, const struct mk_value *delta)
+{
+	for (uint32_t k = 0; k < w->n; k++)
+		if (w->talks[k].doubts.id == delta[NEWS_ID].as.i)
+			return true;
+	return false;
+}
+
+/* One batch, in the job's arena. The deltas are its last rows: the merged ones, then new ones. */
 static struct mk_write *writes_of(const struct work *w, const struct mk_rows *news,
 	const struct mk_row *owner, uint32_t *n_out)
 {
 	struct mk_arena *a = mk_store_arena(w->st);
 	struct mk_value (*row)[COLUMNS] = mk_arena_alloc(a, (2 * w->n + 1) * sizeof *row);
-	struct mk_write *x = mk_arena_alloc(a, (2 * w->n + news->n + 1) * sizeof *x);
+	struct mk_write *x = mk_arena_alloc(a, (3 * w->n + news->n + 1) * sizeof *x);
 	struct mk_value *mine = row[0];
 	uint32_t n = 0, m = 1;
 
@@ -284,7 +411,11 @@ static struct mk_write *writes_of(const struct work *w, const struct mk_rows *ne
 		}
 	}
 	for (uint32_t k = 0; k < news->n; k++)
-		x[n++] = (struct mk_write){ MK_WRITE_DELETE, &inbox_news, news->row[k].v, MK_ANY };
+		if (!is_overwritten(w, news->row[k].v))
+			x[n++] = (struct mk_write){ MK_WRITE_DELETE, &inbox_news, news->row[k].v, MK_ANY };
+	for (const struct talk *t = w->talks; t < w->talks + w->n; t++)
+		if (t->doubts.id != 0)
+			x[n++] = (struct mk_write){ MK_WRITE_PUT, &inbox_news, doubts_row(w, t), MK_ANY };
 	*n_out = n;
 	return x;
 }
@@ -311,7 +442,7 @@ static enum mk_store_status drop_erased(struct mk_store *st, const struct mk_jid
 		? mk_tombstone_erased_since(st, account, x[first_delta].row[NEWS_ID].as.i) : 0;
 	enum mk_store_status s = until < 0 ? MK_STORE_RETRY : MK_STORE_OK;
 
-	for (uint32_t k = 1; until > 0 && s <= MK_STORE_NOTFOUND && k < first_delta; k++)
+	for (uint32_t k = 1; until > 0 && s <= MK_STORE_NOTFOUND && k < n; k++)
 		if (x[k].op == MK_WRITE_PUT && x[k].row[ID].as.i <= until)
 			s = mk_delete(st, x[k].table, x[k].row);
 	return s == MK_STORE_NOTFOUND ? MK_STORE_OK : s;
@@ -382,11 +513,13 @@ static void tell_left(const struct work *w, const struct settling *x)
 static enum mk_store_status merge_page(struct mk_store *st, struct settling *x, const struct mk_row *owner,
 	const struct mk_rows *news)
 {
-	const struct wish *wish = x->wish;
+	const struct wish *wish = news->more ? NULL : x->wish;
+	/* A room's retraction makes all its members merge. The archive may still lack a missed one. */
+	const bool is_lazy = x->later != NULL || (wish != NULL && wish->delta != NULL);
 	struct work w = { .st = st, .account = x->account };
 	enum mk_store_status s = MK_STORE_OK;
-	struct talk *t = NULL;
-	bool is_missing = false;
+	struct talk *t = NULL, *wished = NULL;
+	bool has_entered = false;
 
 	x->more = news->more;
 	w.talks = mk_arena_alloc(mk_store_arena(st), (news->n + 1) * sizeof *w.talks);
@@ -395,20 +528,26 @@ static enum mk_store_status merge_page(struct mk_store *st, struct settling *x, 
 		if (s == MK_STORE_OK)
 			enter(&w, t, news->row[k].v);
 	}
-	for (struct talk *each = w.talks; s == MK_STORE_OK && each < w.talks + w.n; each++)
-		if (is_there(&each->is) && each->is.id != each->was.id)
-			s = entry_check_purged(st, x->account, &each->is, each->has_replays);
-	if (s == MK_STORE_OK && wish != NULL && !news->more) {
-		s = talk_get(&w, wish->with, &t);
-		is_missing = s == MK_STORE_OK && !is_there(&t->is);
-		if (s == MK_STORE_OK && !is_missing) {
-			if (wish->delta != NULL)
-				enter(&w, t, wish->delta);
-			fulfil(mk_store_arena(st), t, wish);
-			*x->out = entry_copy(x->kept, t->is, t->is.message);
-		}
+	if (s == MK_STORE_OK && wish != NULL && (s = talk_get(&w, wish->with, &wished)) == MK_STORE_OK &&
+	    is_there(&wished->is)) {
+		has_entered = wish->delta != NULL;
+		if (has_entered)
+			enter(&w, wished, wish->delta);
+		if (wish->displayed != NULL)
+			mark(&w, wished, mk_strz(wish->displayed), mk_uid());
 	}
-	if (s == MK_STORE_OK && (news->n != 0 || (t != NULL && !is_missing)))
+	for (t = w.talks; s == MK_STORE_OK && t < w.talks + w.n; t++) {
+		s = clear_doubts(&w, t, is_lazy, !news->more);
+		if (s == MK_STORE_OK && is_there(&t->is) && t->is.id != t->was.id)
+			s = entry_check_purged(st, x->account, &t->is, t->has_replays);
+	}
+	const bool is_missing = wished != NULL && !has_entered && !is_there(&wished->is);
+
+	if (s == MK_STORE_OK && wished != NULL && !is_missing) {
+		fulfil(wished, wish);
+		*x->out = entry_copy(x->kept, wished->is, wished->is.message);
+	}
+	if (s == MK_STORE_OK && (news->n != 0 || (wished != NULL && !is_missing)))
 		s = write_merge(&w, news, owner, news->more ? NULL : x->later);
 	if (s == MK_STORE_OK)
 		tell_left(&w, x);
@@ -489,26 +628,31 @@ enum mk_store_status entries_import(struct mk_store *st, const struct mk_jid *ac
 }
 
 static enum mk_store_status forget_once(struct mk_store *st, const struct mk_jid *account,
-	const struct mk_deletion *d, const struct mk_value *const *rows, uint32_t n, uint64_t *count)
+	const struct mk_deletion *d, const struct affected *v, uint32_t n, uint64_t *count)
 {
 	MK_SCRATCH(st);
+	const struct mk_value key[] = { mk_text(mk_jid_domain(account)), mk_text(mk_jid_local(account)) };
 	struct work w = { st, account, mk_arena_alloc(mk_store_arena(st), n * sizeof *w.talks), 0 };
 	struct mk_row owner = { 0 };
-	enum mk_store_status s = mk_get(st, &inbox_owner, rows[0], &owner);
-	uint32_t changed = 0;
+	enum mk_store_status s = mk_get(st, &inbox_owner, key, &owner);
+	uint32_t changed = 0, doubted = 0;
 	struct talk *t;
 
 	if (s == MK_STORE_NOTFOUND)
 		owner.v = NULL;
 	/* Each is read again after the owner's row, since it may have a new message by now. */
 	for (uint32_t k = 0; s <= MK_STORE_NOTFOUND && k < n; k++) {
-		s = talk_get(&w, mk_value_str(&rows[k][WITH]), &t);
-		if (s == MK_STORE_OK && t->is.id == rows[k][ID].as.i) {
-			t->is_changed = entry_forget(mk_store_arena(st), d, &t->is);
+		s = talk_get(&w, v[k].e.with, &t);
+		if (s == MK_STORE_OK && v[k].loses_last && t->is.id == v[k].e.id) {
+			t->is_changed = entry_forget(mk_store_arena(st), account, d, &t->is);
 			changed += t->is_changed;
 		}
+		if (s == MK_STORE_OK && v[k].needs_recount && is_there(&t->is)) {
+			t->doubts.id = mk_uid();
+			doubted++;
+		}
 	}
-	if (s == MK_STORE_OK && changed != 0 && !d->is_dry_run)
+	if (s == MK_STORE_OK && changed + doubted != 0 && !d->is_dry_run)
 		s = write_all(&w, &owner);
 	if (s == MK_STORE_OK)
 		*count += changed;
@@ -516,12 +660,12 @@ static enum mk_store_status forget_once(struct mk_store *st, const struct mk_jid
 }
 
 enum mk_store_status entries_forget(struct mk_store *st, const struct mk_jid *account,
-	const struct mk_deletion *d, const struct mk_value *const *rows, uint32_t n, uint64_t *count)
+	const struct mk_deletion *d, const struct affected *v, uint32_t n, uint64_t *count)
 {
 	enum mk_store_status s = MK_STORE_CONFLICT;
 
 	MK_UPDATE(&inbox_owner, mk_jid_bare(account), MK_STR_NONE, s == MK_STORE_CONFLICT)
-		s = forget_once(st, account, d, rows, n, count);
+		s = forget_once(st, account, d, v, n, count);
 	return s;
 }
 

@@ -7,6 +7,7 @@
  * note it (news.c), unless nobody knows whether the account exists: then a job looks, and nothing waits
  * for that.
  */
+#include "../lib/first-giver/first_giver.h"
 #include "inbox.h"
 #include "workarounds.h"
 
@@ -39,10 +40,11 @@ static const struct mk_conf_item items[] = {
 	MK_CONF_FIELD(struct inbox_conf, bin_clean_after, int64_t, MK_CONF_DURATION, 0, "1h", "1s..",
 		"How often old conversations are removed from bins."),
 	MK_CONF_B(struct inbox_conf, aff_changes, "yes",
-		"Being added to a MUC Light room, or removed, is a message of the conversation."),
+		"A MUC Light room is listed when the user is added, and not only with its next message."),
 	MK_CONF_B(struct inbox_conf, count_all, "no",
 		"As in MongooseIM, corrections, reactions and receipts count like other messages if they "
-		"have a body or <store/>, and nothing else counts without one of these."),
+		"have a body or <store/>, and nothing else counts without one of these. It implies the "
+		"workaround inbox.counts."),
 	MK_CONF_B(struct inbox_conf, remove_on_kicked, "yes",
 		"The conversation of a MUC Light room goes when the user is no longer in it."),
 	{ 0 }
@@ -64,6 +66,18 @@ static const struct mk_table *const tables[] = { &inbox_news, &inbox_entry, &inb
 	NULL };
 
 /* ---- what a message is ------------------------------------------------------------------- */
+
+bool is_exact(const struct mk_inst *i)
+{
+	return !((const struct inbox_conf *)mk_inst_conf(i))->count_all && !mk_workaround(i, &wa_counts);
+}
+
+bool counts_exactly(const struct mk_jid *account)
+{
+	const struct mk_inst *i = giver_at(mk_jid_domain(account), "inbox");
+
+	return i == NULL || is_exact(i);
+}
 
 struct look {
 	bool has_content, has_store_hint, is_not_kept, is_retraction, is_correction, is_reaction;
@@ -101,7 +115,38 @@ static bool counts_without_body(const struct mk_elem *message, const struct look
 	if (mk_message_contains(message, MK_CONTENT_ENCRYPTED | MK_CONTENT_FILE))
 		return true;
 	return (l->has_store_hint || mk_elem_child(message, "encrypted", NULL) != NULL) &&
-	       !mk_message_contains(message, MK_CONTENT_RECEIPT | MK_CONTENT_AUTOMATIC);
+	       !mk_message_contains(message, MK_CONTENT_RECEIPT | MK_CONTENT_AUTOMATIC) &&
+	       mk_elem_child(message, "retracted", NULL) == NULL;
+}
+
+static void look_at_all(struct look *l, const struct mk_elem *message, const struct inbox_conf *conf)
+{
+	for (const struct mk_elem *c = mk_elem_first(message); c != NULL; c = mk_elem_next(c))
+		look_at(l, c, conf);
+	if (l->is_retraction) {
+		l->read = NULL;
+	} else if (conf->count_all) {
+		l->has_content = (l->has_content || l->has_store_hint) && !l->has_marker;
+		l->is_correction = false;
+	} else if (l->has_marker || l->is_reaction) {
+		l->has_content = false;
+	} else if (!l->has_content) {
+		l->has_content = counts_without_body(message, l);
+	}
+}
+
+enum entry_kind kind_of(const struct mk_elem *message, const struct mk_jid *account)
+{
+	const char *type = mk_elem_attr(message, "type");
+	struct look l = { 0 };
+
+	if (mk_streq(type, "error") || mk_retraction_target(message, NULL) != NULL)
+		return ENTRY_OTHER;
+	if (mk_streq(type, "groupchat") && mk_elem_child(message, "x", NULL) != NULL &&
+	    mk_str_eqz(bare_attr(message, "from"), mk_elem_attr(message, "from")))
+		return mk_light_affiliation(message, account) != NULL ? ENTRY_NOTICE : ENTRY_OTHER;
+	look_at_all(&l, message, &(struct inbox_conf){ 0 });
+	return !l.has_content ? ENTRY_OTHER : l.is_correction ? ENTRY_CORRECTION : ENTRY_MESSAGE;
 }
 
 /* Whether it says something that is to be seen later, or read by a marker, or retracts a message. */
@@ -112,27 +157,16 @@ static bool is_for_inbox(struct mk_inst *i, const struct mk_stanza *s, struct lo
 		mk_message_archiving(mk_stanza_elem(s)) < MK_ARCHIVING_MINOR };
 	if (l->is_not_kept && mk_retraction_target(mk_stanza_elem(s), NULL) == NULL)
 		return false;
-	for (const struct mk_elem *c = mk_elem_first(mk_stanza_elem(s)); c != NULL; c = mk_elem_next(c))
-		look_at(l, c, mk_inst_conf(i));
-	if (l->is_retraction) {
-		l->read = NULL;
-		return true;
-	}
-	if (((const struct inbox_conf *)mk_inst_conf(i))->count_all) {
-		l->has_content = (l->has_content || l->has_store_hint) && !l->has_marker;
-		l->is_correction = false;
-	} else if (l->has_marker || l->is_reaction) {
-		l->has_content = false;
-	} else if (!l->has_content) {
-		l->has_content = counts_without_body(mk_stanza_elem(s), l);
-	}
-	return (l->has_content || l->read != NULL) && !l->is_not_kept;
+	look_at_all(l, mk_stanza_elem(s), mk_inst_conf(i));
+	return l->is_retraction || ((l->has_content || l->read != NULL) && !l->is_not_kept);
 }
 
-static void read_retraction(const struct look *l, struct news *n)
+static void read_retraction(const struct mk_inst *i, const struct look *l, struct news *n)
 {
+	const bool has_target = mk_retraction_target(mk_stanza_elem(n->message), NULL) != NULL;
+
 	n->is_retraction = true;
-	if (l->is_not_kept && !n->is_moderation) {
+	if ((l->is_not_kept || (has_target && is_exact(i))) && !n->is_moderation) {
 		n->is_moderation = true;
 		n->read = "";          /* older nodes would replace the message with this id, by any author */
 	}
@@ -199,7 +233,7 @@ static enum mk_verdict on_in(struct mk_inst *i, struct mk_ev_stanza *ev)
 	if (n.message != NULL)
 		mk_metric_add(i, NEWS, 1);
 	if (l.is_retraction)
-		read_retraction(&l, &n);
+		read_retraction(i, &l, &n);
 	else if (l.is_correction && n.message != NULL)
 		read_correction(&n);
 	note_now(i, &n);
@@ -245,6 +279,9 @@ static bool read_room(struct mk_inst *i, const struct mk_ev_stanza *ev, struct n
 	}
 	if (!read_membership(i, mk_stanza_elem(ev->stanza), n))
 		return false;
+	n->is_notice = is_exact(i);
+	n->has_joined = n->is_notice && is_welcome(mk_stanza_elem(ev->stanza)) &&
+		!mk_streq(mk_light_affiliation(mk_stanza_elem(ev->stanza), n->account), "none");
 	/* Like a marker, the notice stays in the journal until its row is written. */
 	if (n->is_over || n->is_binned || n->is_back)
 		n->marker = ev->stanza;
@@ -347,7 +384,7 @@ static void on_accepted(struct mk_inst *i, const struct mk_ev_stanza *ev)
 		return;
 	n.id = mk_stanza_uid(ev->stanza);
 	if (l.is_retraction && n.message != NULL)
-		read_retraction(&l, &n);
+		read_retraction(i, &l, &n);
 	else if (l.is_correction && n.message != NULL)
 		read_correction(&n);
 	note(i, &n, is_known);
@@ -378,7 +415,7 @@ static int svc_state(struct mk_inst *i, struct mk_store *st, const struct mk_jid
 	if (s == MK_STORE_OK)
 		s = entry_find(st, account, conversation_of(i, account, with, false), &e);
 	out->unread = e.unread;
-	out->latest = e.id;
+	out->latest = e.newest;
 	out->muted = e.muted >= mk_wall_ms() ? e.muted : 0;
 	return mk_store_failure(s);
 }

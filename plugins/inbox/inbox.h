@@ -2,7 +2,8 @@
  * inbox/inbox.h - what the files of this plugin share
  *
  * news.c notes what happens in conversations, entries.c keeps and reads them, query.c lists them,
- * conversation.c shows and changes one, bin.c and limit.c let the old ones go, inbox.c is the plugin.
+ * conversation.c shows and changes one, recount.c corrects one by the archive, bin.c and limit.c let the
+ * old ones go, inbox.c is the plugin.
  */
 #ifndef INBOX_H
 #define INBOX_H
@@ -40,6 +41,9 @@ static inline const struct mk_jid *batch_account(const struct mk_jid *account, c
 	return mk_stanza_type(s) == MK_TYPE_GROUPCHAT ? account : NULL;
 }
 
+/* False if the inbox counts as MongooseIM's does. */
+bool is_exact(const struct mk_inst *i);
+
 bool list_has(const struct mk_conf_list *l, const char *word);
 
 /* ---- news.c: deltas, the unmerged changes of an inbox --------------------------- */
@@ -60,6 +64,8 @@ struct news {
 	bool is_over;                  /* delete the conversation               */
 	bool is_binned;                /* the user has left the room: it goes to the bin */
 	bool is_back;                  /* the user has joined the room: delete its binned entry */
+	bool is_notice;                /* message is about her membership, and does not count */
+	bool has_joined;               /* with is_notice                        */
 	bool is_replay;                /* mk_ev_is_replay: it may have been counted before */
 };
 
@@ -93,12 +99,15 @@ enum { ENTRY_ID = 2 };
 /* A delta applies in this order: the deletion, the marker in NEWS_READ, then the new messages. */
 enum news_flag {
 	NEWS_IS_OVER = 1,
-	NEWS_IS_RESET = 2,             /* unread counts from the user's own message on */
+	NEWS_IS_RESET = 2,             /* unread counts anew, from the uid in NEWS_READ on */
 	NEWS_IS_AGAIN = 4,             /* from the journal: may have been counted */
 	NEWS_IS_MODERATION = 8,        /* nothing else: see struct news         */
 	NEWS_IS_BINNED = 16,           /* after the message                     */
 	NEWS_IS_BACK = 32,             /* NEWS_IS_OVER, if it is in the bin     */
 	NEWS_IS_CORRECTION = 64,       /* with NEWS_IS_MODERATION, so that older nodes ignore it */
+	NEWS_IS_NOTICE = 128,          /* its message is the last only if there is no other */
+	/* The archive has to be asked. With NEWS_IS_MODERATION, it holds the struct doubts of a merge. */
+	NEWS_IS_DOUBT = 256,
 };
 
 /* A conversation of an account. */
@@ -107,6 +116,8 @@ struct entry {
 	int64_t usec;                  /* within that millisecond; 0 without inbox.microseconds */
 	struct mk_str with, box, message;
 	int64_t unread;
+	int64_t position;              /* she has read up to this id; 0: unknown */
+	int64_t newest;                /* the highest id that was entered; not below `id` */
 	int64_t muted;                 /* muted until this time (ms since 1970); 0: not muted */
 };
 
@@ -116,7 +127,7 @@ struct wish {
 	const char *box;               /* NULL: as it is                        */
 	int read;                      /* 0, 1; -1: as it is                    */
 	int64_t muted;                 /* until; -1: as it is                   */
-	const char *displayed;         /* it is read if its last message has this id; or NULL */
+	const char *displayed;         /* she has read the message with this id; or NULL */
 	const struct mk_value *delta;  /* a row of inbox_news to enter, or NULL; later rows then stay */
 };
 
@@ -150,15 +161,34 @@ enum mk_store_status entry_find(struct mk_store *st, const struct mk_jid *accoun
  * meanwhile. */
 enum mk_store_status entries_import(struct mk_store *st, const struct mk_jid *account,
 	const struct entry *e, uint32_t n, uint32_t *kept_out);
-/* In jobs: stores the result of entry_forget for n rows, and adds those that have changed to *count. */
+/* A stored conversation that a deletion concerns. */
+struct affected { struct entry e; bool loses_last, needs_recount; };
+void row_read(const struct mk_value *row, struct entry *out);
+/* In jobs: stores the result of entry_forget for n conversations, and adds those that it has changed to
+ * *count. */
 enum mk_store_status entries_forget(struct mk_store *st, const struct mk_jid *account,
-	const struct mk_deletion *d, const struct mk_value *const *rows, uint32_t n, uint64_t *count);
+	const struct mk_deletion *d, const struct affected *v, uint32_t n, uint64_t *count);
+
+/* ---- recount.c ---------------------------------------------------------------------- */
+
+struct marker { const char *target; int64_t id; const struct marker *next; };
+/* Why a conversation's count or last message may be wrong. */
+struct doubts {
+	int64_t id;                    /* of the latest delta that has caused one; 0: there are none */
+	const struct marker *markers;  /* for other entries than the last message; the latest first */
+	struct mk_str retraction;      /* the latest <message/> of that kind, or none */
+	int64_t retraction_id;
+};
+/* In jobs: corrects e by the archive, if that has the conversation. 0, 1 if the archive is not up to date
+ * yet, or an error. */
+int recount(struct mk_store *st, const struct mk_jid *account, struct entry *e, const struct doubts *doubts);
 
 /* ---- copies.c: in jobs -------------------------------------------------------------- */
 
 extern const struct mk_copy_holder inbox_holder;
 /* Takes the last message, which d covers, out of e. False: e has not changed. */
-bool entry_forget(struct mk_arena *a, const struct mk_deletion *d, struct entry *e);
+bool entry_forget(struct mk_arena *a, const struct mk_jid *account, const struct mk_deletion *d,
+	struct entry *e);
 /* Does that if a delta has given e a message that was purged meanwhile. */
 enum mk_store_status entry_check_purged(struct mk_store *st, const struct mk_jid *account, struct entry *e,
 	bool is_replayed);
@@ -168,18 +198,24 @@ enum mk_store_status copies_expire(struct mk_inst *i, struct mk_store *st, const
 
 /* ---- retract.c ---------------------------------------------------------------------- */
 
-/* Removes the content of e's last message if the retraction, a <message/> with this uid, covers it. */
+/* Whether the retraction, a <message/> with this uid, covers the message with that id. */
+bool retraction_covers(const struct mk_jid *account, const struct mk_elem *retraction, int64_t uid,
+	const struct mk_elem *message, int64_t id);
+/* Removes the content of e's last message if the retraction covers it. */
 void retract_last(struct mk_arena *a, const struct mk_jid *account, struct entry *e, struct mk_str retraction,
 	int64_t uid);
+/* Whether a retraction or a purge has taken its content. */
+bool is_gone(const struct mk_elem *message);
 /* A text that is equal for messages of the same author. */
 struct mk_str author_of(const struct mk_elem *message);
-/* The address in an attribute, without its resource. */
+/* An address, or the one in an attribute, without its resource. */
+struct mk_str bare_text(struct mk_str address);
 struct mk_str bare_attr(const struct mk_elem *message, const char *name);
 
 /* ---- correct.c ---------------------------------------------------------------------- */
 
-/* If the <message/> corrects e's last message, it becomes that, and the result is true. */
-bool correct_last(struct mk_arena *a, struct entry *e, struct mk_str correction);
+/* Whether the <message/> with this uid corrects e's last message, which then gets its content. */
+bool correct_last(struct mk_arena *a, struct entry *e, struct mk_str correction, int64_t uid);
 /* Before a stored message leaves the plugin. */
 void earlier_ids_remove(struct mk_elem *message);
 
@@ -237,6 +273,11 @@ void settle_and_tell(struct mk_inst *i, const struct mk_jid *account, struct mk_
 
 /* ---- inbox.c ------------------------------------------------------------------------ */
 
+/* is_exact for the account's inbox. Any thread. */
+bool counts_exactly(const struct mk_jid *account);
+/* What a stored <message/> is to the account. The last two can be a conversation's last message. */
+enum entry_kind { ENTRY_OTHER, ENTRY_NOTICE, ENTRY_CORRECTION, ENTRY_MESSAGE };
+enum entry_kind kind_of(const struct mk_elem *message, const struct mk_jid *account);
 /* The key of account's conversation with j: the bare address, or, of an occupant of a room, the whole
  * one (XEP-0045 7.5). is_occupant: it is known to be one. Borrowed of j. */
 struct mk_str conversation_of(struct mk_inst *i, const struct mk_jid *account, const struct mk_jid *j,

@@ -29,11 +29,12 @@ struct note {
 	_Atomic int state;             /* BUSY: the worker is changing it       */
 	uint32_t epoch;
 	bool is_active;                /* it is known not to be in the archive; the worker's */
-	bool has_usec, shows_addressee, may_be_erased;
+	bool has_usec, shows_addressee, may_be_erased, is_exact;
 	uint32_t flags, kept_n;
 	uint64_t hash;
 	int64_t id, last, unread;      /* id: of the first                      */
 	int64_t usec;                  /* entry.usec of the last                */
+	int64_t reset;                 /* up to which she has read, with NEWS_IS_RESET */
 	int64_t came;                  /* the message that was noted last       */
 	struct mk_jid *account;        /* ref                                   */
 	struct mk_stanza *message;     /* ref, or NULL                          */
@@ -203,7 +204,10 @@ static void fill(void *data, struct mk_value *row)
 	row[NEWS_UNREAD] = mk_int(n->unread);
 	row[NEWS_LAST] = mk_int(n->last);
 	row[NEWS_USEC] = mk_int(n->usec);
-	if (n->read != NULL)
+	/* A marker from before the reset no longer matters. */
+	if (n->reset != 0 && n->unread != 0)
+		row[NEWS_READ] = mk_textz(mk_arena_printf(n->arena, "%lld", (long long)n->reset));
+	else if (n->read != NULL)
 		row[NEWS_READ] = mk_textz(n->read);
 }
 
@@ -253,6 +257,13 @@ static int64_t usec_of(int64_t id)
 	return usec < 0 ? 0 : usec > 999 ? 999 : usec;
 }
 
+static void reset(struct note *n, int64_t id)
+{
+	n->unread = 0;
+	n->reset = id;
+	n->flags |= NEWS_IS_RESET;
+}
+
 /* Messages that have waited for a job come in any order. The one with the highest id is the last. */
 static void message_put(struct note *n, const struct news *w)
 {
@@ -268,9 +279,9 @@ static void message_put(struct note *n, const struct news *w)
 	if (w->id < n->id)
 		n->id = w->id;
 	n->came = w->id;
-	n->unread = w->is_own || w->is_moderation ? 0 : n->unread + 1;
-	if (w->is_own)
-		n->flags |= NEWS_IS_RESET;
+	n->unread += !w->is_moderation && !w->is_notice;
+	if (w->is_own || w->has_joined)
+		reset(n, n->last);
 	if (old != NULL)
 		n->kept[n->kept_n++] = old;
 }
@@ -283,9 +294,10 @@ static bool merge(struct note *n, const struct news *w)
 {
 	struct mk_stanza *s = w->message != NULL ? w->message : w->marker;
 
-	if (w->is_over || w->is_binned || w->is_back || w->is_moderation || is_again(w) ||
-	    n->flags & (NEWS_IS_AGAIN | NEWS_IS_MODERATION | NEWS_IS_BINNED) || n->kept_n == KEPT ||
-	    w->may_be_erased || n->may_be_erased || mk_stanza_bytes(s) > KEPT_BYTES)
+	if (w->is_over || w->is_binned || w->is_back || w->is_moderation || w->is_notice || is_again(w) ||
+	    n->flags & (NEWS_IS_AGAIN | NEWS_IS_MODERATION | NEWS_IS_BINNED | NEWS_IS_NOTICE) ||
+	    n->kept_n == KEPT || w->may_be_erased || n->may_be_erased ||
+	    mk_stanza_bytes(s) > KEPT_BYTES)
 		return false;
 	if (w->message != NULL) {
 		message_put(n, w);
@@ -294,11 +306,10 @@ static bool merge(struct note *n, const struct news *w)
 	/* In a row, the read marker applies before the messages. */
 	if (n->message == NULL)
 		return mk_streq(n->read, w->read);
-	if (is_marked(mk_stanza_elem(n->message), w->read)) {
-		n->unread = 0;
-		n->flags |= NEWS_IS_RESET;
-		n->kept[n->kept_n++] = mk_stanza_ref(s);
-	}
+	if (!is_marked(mk_stanza_elem(n->message), w->read))
+		return !n->is_exact || (n->reset != 0 && n->unread == 0);
+	reset(n, n->last);
+	n->kept[n->kept_n++] = mk_stanza_ref(s);
 	return true;
 }
 
@@ -306,7 +317,8 @@ uint32_t news_flags(const struct news *w)
 {
 	return (w->is_over ? NEWS_IS_OVER : 0) | (w->is_moderation ? NEWS_IS_MODERATION : 0) |
 		(w->is_binned ? NEWS_IS_BINNED : 0) | (w->is_back ? NEWS_IS_BACK : 0) |
-		(w->is_correction ? NEWS_IS_CORRECTION : 0);
+		(w->is_correction ? NEWS_IS_CORRECTION : 0) | (w->is_notice ? NEWS_IS_NOTICE : 0) |
+		(w->has_joined ? NEWS_IS_DOUBT : 0);
 }
 
 static struct note *note_new(const struct mk_inst *i, const struct news *w, uint64_t hash)
@@ -317,6 +329,7 @@ static struct note *note_new(const struct mk_inst *i, const struct news *w, uint
 	atomic_init(&n->state, OPEN);
 	n->epoch = atomic_load(&epoch);
 	n->hash = hash;
+	n->is_exact = is_exact(i);
 	n->has_usec = mk_workaround(i, &wa_microseconds);
 	n->shows_addressee = mk_workaround(i, &wa_addressee);
 	n->id = n->last = n->came = w->id;
@@ -337,7 +350,7 @@ static struct note *note_new(const struct mk_inst *i, const struct news *w, uint
 /* A new message unarchives a conversation. Returns true if it may have been archived. */
 static bool leaves_archive(struct note *n, const struct news *w)
 {
-	if (w->message == NULL || w->is_moderation || n->is_active)
+	if (w->message == NULL || w->is_moderation || w->is_notice || n->is_active)
 		return false;
 	n->is_active = true;
 	return true;

@@ -6,7 +6,7 @@
 
 #include <meerkat/workaround.h>
 
-extern struct mk_workaround wa_bin_rooms, wa_microseconds, wa_form_errors, wa_addressee;
+extern struct mk_workaround wa_bin_rooms, wa_counts, wa_microseconds, wa_form_errors, wa_addressee;
 extern struct mk_workaround *const workarounds[];
 
 #endif

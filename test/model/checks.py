@@ -27,7 +27,7 @@ def nothing_forbidden(story):
     for m in story.model.messages:
         for s in story.seen.sightings[m.text]:
             # A room's archive belongs to the room, and is read only on request.
-            if s.where == "room archive":
+            if s.where == "room archive" or (s.where == "inbox" and s.account in m.previews):
                 continue
             # Events and pushes for the former owner of a name may be late.
             if s.account in m.forbidden or (s.account in m.gone and s.where not in ("event", "push")):

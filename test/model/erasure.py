@@ -115,11 +115,40 @@ class ErasureModel(Model):
             history[:] = [entry for entry in history if entry[1] is not m]
         return m, versions[0]
 
+    def _may_preview(self, room, accounts):
+        """Their inboxes look for the last message in the room's archive, which an account's end spares."""
+        for m in self.messages if not self.mongooseim else ():
+            if m.to == room and m.kind in ("muc", "light"):
+                m.previews |= accounts
+                is_kept = Copy(m.text, room, "room archive") not in self.erased
+                for copy in (Copy(m.text, account, "inbox") for account in accounts):
+                    if self.erased.get(copy) == "erase" and is_kept:
+                        del self.erased[copy]
+
+    def add_members(self, device, room, *others):
+        before = set(self.light[room])
+        creates = super().add_members(device, room, *others)
+        self._may_preview(room, self.light[room] - before)
+        return creates
+
+    def _recount(self, gone, retraction=None):
+        """The inbox asks the archive, if that runs, and then also drops what the archive lacks."""
+        def now(what, m):
+            if m is not None and m is retraction:
+                return "change"
+            return "maybe in" if what == "in" and (m is gone or not m.is_archived) else what
+
+        self._may_preview(gone.to, {name for name, a in self.accounts.items() if a.inbox.get(gone.to)})
+        for history in (h for account in self.accounts.values() for h in account.inbox.values()):
+            if not self.mongooseim and any(m in (gone, retraction) for _, m, _ in history if m):
+                history[:] = [(now(what, m), m, epoch) for what, m, epoch in history]
+
     def retract(self, device, peer):
         m, versions = self._edit(device, peer)
         self._stop_editing(versions[0])
         m.pushes.clear()         # a retraction wakes nobody
         self.unfound.add(m.text)
+        self._recount(versions[0], m)
         for version in versions:
             version.live.clear()         # a session that resumes gets it without content
             for holder in [owner(device), peer] if peer in ACCOUNTS else [peer]:
@@ -135,6 +164,7 @@ class ErasureModel(Model):
         need(versions and not versions[0].may_be_resent)
         need(Copy(versions[0].text, PERSISTENT, "room archive") not in self.erased)
         self.editable[author, PERSISTENT].pop()
+        self._recount(versions[0])
         for version in versions:
             version.live.clear()
             self._erase_from_archive(version, PERSISTENT, "moderate")
@@ -160,6 +190,9 @@ class ErasureModel(Model):
                         self._erase(m.text, account, ["inbox"], "purge")
         if holder in ACCOUNTS:
             self._purge_conversations(holder, peer)
+        elif not self.mongooseim:
+            for account in ACCOUNTS:
+                self._note(account, holder, "maybe read")
 
     def _purge_conversations(self, account, peer):
         for other in [peer] if peer else list(self.accounts[account].inbox):

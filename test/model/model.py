@@ -34,6 +34,7 @@ class Message:
     pushes: set = field(default_factory=set)      # devices that must be woken for it
     may_wake: set = field(default_factory=set)    # devices with push, when it was sent or later
     forbidden: set = field(default_factory=set)   # accounts that must never see it
+    previews: set = field(default_factory=set)    # accounts whose inbox may take it from a room's archive
     gone: set = field(default_factory=set)        # removed accounts: their next owner must never see it
     day: int = 0
     uncertain_days: int = 0      # retention may come that much later
@@ -353,12 +354,14 @@ class Model:
         need(history and not self.blocks(me, peer) and (how == "reset" or peer in ACCOUNTS))
         last = history[-1]
         need(how == "reset" or owner(last.sender) != me)
-        # A marker that does not name the last message resets nothing.
+        # A marker that does not name the last message leaves the later ones, and needs the archive.
+        may_be_gone = any(m is last and what != "in" for what, m, _ in account.inbox[peer]) and any(
+            what == "change" for what, _, _ in account.inbox[peer])
         may_have_later = any(what.endswith("in") and m is None and epoch >= last.epoch
                              for what, m, epoch in account.inbox[peer])
         if how == "reset":
             self._note(me, peer, "read")
-        elif (not self.sessions[device].sm or may_have_later
+        elif (not self.sessions[device].sm or may_have_later or may_be_gone
               or any(m.epoch == last.epoch for m in history[:-1])):
             self._note(me, peer, "maybe read")
         else:

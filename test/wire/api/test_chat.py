@@ -159,9 +159,8 @@ def test_the_list_counts_what_is_unread(talk):
     alice, bob, hers, his = talk
     alice.send(hers, "one")
     last = bob.entry(his, alice.send(hers, "two"))
-    counted = 2 if his is alice else 3         # the notice that he is a member
-    eventually(lambda: bob.ok("GET", "/unread") == {"chats": 1, "messages": counted})
-    assert bob.chats() == {his.jid: {"chat": his.jid, "type": last["type"], "unread": counted, "last": last,
+    eventually(lambda: bob.ok("GET", "/unread") == {"chats": 1, "messages": 2})
+    assert bob.chats() == {his.jid: {"chat": his.jid, "type": last["type"], "unread": 2, "last": last,
                                      "muted_until": None, "archived": False}}
     assert alice.chats()[hers.jid]["unread"] == 0
     bob.ok("PUT", "/chats/%s/read" % his.jid, {"id": last["id"]})

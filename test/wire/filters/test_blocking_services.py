@@ -86,6 +86,17 @@ def test_his_messages_in_a_non_anonymous_room_miss_her_inbox(muc):
     assert inbox.words(anna) == ["From Bert"]
 
 
+def test_his_message_does_not_take_the_place_of_a_moderated_one(muc):
+    room, anna, bert = muc.populated("anna", "bert", persistentroom=1, whois="anyone", enablelogging=1)
+    room.set(muc.owner, jid=anna.bare, affiliation="member")
+    block(anna, muc.owner.bare)
+    room.said(bert, "From Bert", anna)
+    room.said(muc.owner, "From the troll", anna)
+    room.moderate(muc.owner, room.said(bert, "Regretted", anna))
+    inbox.until(lambda: inbox.words(anna) not in (["Regretted"], [None]))
+    assert inbox.words(anna) == ["From Bert"]
+
+
 def test_he_reads_no_vcard_and_declines_nothing_through_a_room(muc):
     room, anna, bert = muc.populated("anna", "bert")
     ok(anna.iq("set", "<vCard xmlns='vcard-temp'><FN>Anna</FN></vCard>"))

@@ -96,7 +96,7 @@ def test_a_deletion(team):
         assert not team.has(member, "secret")
     assert team.delivered(team.members[52]) == ["stays", "undo"]
     [entry] = inbox.entries(team.connect(team.members[53], server=team.s))
-    assert (entry.words, entry.unread) == ("undo", 4)
+    assert (entry.words, entry.unread) == ("stays", 1)
 
 
 def test_a_deletion_that_names_a_correction(team):
@@ -114,7 +114,7 @@ def test_two_deletions_at_once(team):
     time.sleep(5)
     for member in team.members[::40]:
         assert not team.has(member, "one") and not team.has(member, "two")
-        assert [e.unread for e in inbox.entries(team.connect(member, server=team.s))] == [5]
+        assert [e.unread for e in inbox.entries(team.connect(member, server=team.s))] == [0]
 
 
 def test_a_deletion_among_more_bytes_than_one_shared_read_holds(team):

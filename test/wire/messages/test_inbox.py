@@ -209,10 +209,10 @@ def mark(client, to, id_, marker="displayed"):
 
 @pytest.mark.parametrize("is_written", [True, False])
 @pytest.mark.parametrize("id_, marker, left", [
-    ("m2", "displayed", 0), ("m1", "displayed", 2), ("other", "displayed", 2),
+    ("m2", "displayed", 0), ("m1", "displayed", 1), ("other", "displayed", 2),
     ("m2", "received", 2), ("m2", "acknowledged", 2)])
 def test_markers(alice, bob, id_, marker, left, is_written):
-    """Only `displayed` counts, and only for the last message."""
+    """Only `displayed` counts."""
     say(alice, bob, id_="m1")
     say(alice, bob, id_="m2")
     if is_written:

@@ -54,7 +54,7 @@ def test_a_retracted_message_leaves_storage(s, user, hint, off):
         for peer in peers:
             send(a, peer, "undo", retracts("secret") + hint)
     until_forgotten(s, a.bare, *peers)
-    assert inbox.words(a) == [None if hint else "undo"] * 2
+    assert inbox.words(a) == [None] * 2
 
 
 @OFF
@@ -100,7 +100,8 @@ def test_a_moderated_message_leaves_storage(s, user, connect, fault):
         s.kill()
         s.start()
     until_forgotten(s, a.bare)
-    assert child(inbox.one(user(a.account)).message, "retract").get("id") == first
+    last = inbox.one(user(a.account)).message
+    assert child(last, "retracted") is not None and child(last, "stanza-id").get("id") == first
 
 
 def test_a_stopped_inbox_follows_memberships(s, user, connect):

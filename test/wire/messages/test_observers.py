@@ -410,11 +410,11 @@ def test_the_inbox_drops_a_moderated_message(w):
     first, last = [room.said(w.muc.owner, words) for words in ("first", "last")]
     room.moderate(w.muc.owner, first)
     room.settled(dora)             # the room's answer follows its notices to her
-    assert [(e.words, e.unread) for e in inbox.entries(dora)] == [("last", 2)]
+    assert [(e.words, e.unread) for e in inbox.entries(dora)] == [("last", 1)]
     room.moderate(w.muc.owner, last)
     room.settled(dora)
     entry = inbox.one(dora)
-    assert (entry.words, entry.unread, child(entry.message, "retract").get("id")) == (None, 2, last)
+    assert (entry.words, entry.unread, child(entry.message, "stanza-id").get("id")) == (None, 0, last)
 
 
 @pytest.mark.parametrize("retraction", [
@@ -422,7 +422,7 @@ def test_the_inbox_drops_a_moderated_message(w):
     "<apply-to xmlns='urn:xmpp:fasten:0' id='m1'><retract xmlns='urn:xmpp:message-retract:0'/></apply-to>"])
 def test_the_inbox_drops_a_retracted_message(w, retraction):
     alice, bob = w.person(), w.phone()
-    inbox.say(alice, bob, "secret")
+    inbox.say(alice, bob, "secret", more="<origin-id xmlns='urn:xmpp:sid:0' id='m1'/>")
     alice.send("<message to='%s' type='chat' id='r'>%s</message>" % (bob.bare, retraction))
     alice.settle(bob.bare)
     assert "secret" not in inbox.words(alice) + inbox.words(bob)
@@ -475,7 +475,7 @@ def test_a_displayed_chat_is_read(w, way):
     """XEP-0490"""
     alice, bob = w.person(), w.person()
     ids = [child(inbox.say(alice, bob, words, words), "stanza-id").get("id") for words in ("one", "two")]
-    for id_, unread in zip(ids, (2, 0)):
+    for id_, unread in zip(ids, (1, 0)):
         shown = "<displayed xmlns='%s'><stanza-id xmlns='urn:xmpp:sid:0' by='%s' id='%s'/></displayed>" % (
             MDS, bob.bare, id_)
         if way == "message":

@@ -166,9 +166,9 @@ def test_names_and_a_badge_for_all_chats(services, make_server, phone, romeo, co
         c.message(p.jid, "hi")
         assert shown() == (badge, name, name, None)
     room = Light(s, s.account, connect).room(known, p, config="<roomname>Verona</roomname>")
-    assert shown() == (5, "Verona", None, "Verona")
+    assert shown() == (4, "Verona", None, "Verona")
     room.say(known, "hi")
-    assert shown() == (6, "Romeo (Verona)", "Romeo", "Verona")
+    assert shown() == (5, "Romeo (Verona)", "Romeo", "Verona")
 
 
 def test_apple_background(services, telling, phone, romeo):
