@@ -384,9 +384,14 @@ static uint32_t count_unread(struct mk_inst *i, struct mk_store *st, const struc
 	const bool is_total = ((const struct push_conf *)mk_inst_conf(i))->count == COUNT_TOTAL;
 	if ((is_total ? inbox->total : inbox->state)(giver, st, n->user, from, &s) < 0)
 		return n->count;
-	/* The inbox may still be checking that the account exists. */
-	s.unread += s.latest < mk_stanza_uid(n->message);
-	return s.unread > n->count ? (uint32_t)s.unread : n->count;
+	/* The inbox may still be checking that the account exists, or may not list the conversation. */
+	const bool is_missing = s.latest < mk_stanza_uid(n->message) &&
+		mk_stanza_child(n->message, "replace", "urn:xmpp:message-correct:0") == NULL &&
+		mk_stanza_child(n->message, "reactions", "urn:xmpp:reactions:0") == NULL &&
+		mk_stanza_child(n->message, "x", MK_NS_LIGHT_AFFILIATIONS) == NULL;
+
+	s.unread += is_missing;
+	return s.unread > n->count || (is_total && !is_missing) ? (uint32_t)s.unread : n->count;
 }
 
 static struct notice notice_of(const struct reading *x)
