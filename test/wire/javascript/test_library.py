@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import os
 import pathlib
 import re
 import shutil
@@ -12,7 +13,8 @@ import pytest
 
 import mk
 from mk.nodes import Nodes, where
-from support import javascript
+from support import chat, javascript
+from support.chat_story import Story
 from support.filter import judge  # noqa: F401
 from support.javascript import Network, Node, token
 
@@ -20,6 +22,7 @@ pytestmark = [pytest.mark.outside("starts Node"),
               pytest.mark.skipif(not shutil.which("npm"), reason="not installed: npm")]
 
 EXAMPLES = json.loads(pathlib.Path(javascript.__file__).with_name("chat_examples.json").read_text())
+FIRST, LAST = map(int, os.environ.get("MEERKAT_TEST_SEEDS", "1-2").split("-"))
 
 
 @pytest.fixture(scope="module")
@@ -261,10 +264,10 @@ def test_the_list_has_the_newest_chat_first_and_the_counts_of_the_server(js):
     js("""await a.send("one"); const two = await a.send("two"); await a.edit(two, "Two");
        await until(() => b.last?.text === "Two");
        await carol.chat(bob.user).delete(await carol.chat(bob.user).send("oops"));
-       until(() => bob.chats[0].last?.deleted)""")
+       until(() => bob.chats[0].messages[0]?.deleted && bob.unread === 2)""")
     view = "%s.chats.map((c) => [c.address, c.name, c.unread, c.last?.text, c.last?.deleted])"
-    assert js(view % "bob") == [[carol.jid, None, 2, None, True], [alice.jid, None, 2, "Two", False],
-                                [room, "Bikes", 1, None, None]]
+    assert js(view % "bob") == [[carol.jid, None, 0, None, None], [alice.jid, None, 2, "Two", False],
+                                [room, "Bikes", 0, None, None]]
     js.add("tablet", bob)
     assert js(view % "tablet") == js(view % "bob")
     js("await Promise.all(tablet.chats.map((chat) => chat.markRead()));\n until(() => bob.unread === 0)")
@@ -280,7 +283,37 @@ def test_reading_on_another_device_leaves_a_later_message_unread(js):
     js("await a.send('two'); tablet.chats[0].markRead().catch(() => {});\n"
        "until(() => b.messages[0]?.read_by.length && b.messages.length === 2)")
     js.add("phone", bob)
-    assert js("[bob.unread, phone.unread]") == [2, 2]
+    assert js("await until(() => bob.unread < 2);\n [bob.unread, phone.unread]") == [1, 1]
+
+
+@pytest.mark.parametrize("seed", range(FIRST, LAST + 1))
+def test_a_live_and_a_fresh_client_follow_the_oracle(project, make_server, seed):
+    """Nobody tells a client of a purge, so these stories have none."""
+    s = make_server(javascript.SETTINGS, start=False)
+    javascript.add_web(s)
+    s.config["host_types"]["people"]["plugins"].update(
+        {"chat": {}, "http-api": {"accounts": True}, "muc-light": {"message_rate": 0}})
+    chat.listen(s).start()
+    people = [chat.App(s) for _ in range(3)]
+    watched = people[seed % 2]
+    with app(project, s) as js:
+        js.add("live", watched.account)
+        js("void (globalThis.view = (client) => JSON.stringify([client.unread, client.chats.filter("
+           "(c) => c.last).map((c) => [c.address, c.unread, c.last.text, c.last.id])]))")
+        story = Story(s, seed, people, purges=False)
+        for step in range(1, 61):
+            story.step()
+            if step % 4:
+                continue
+            expected = [story.oracle.total(watched.jid), story.expected(watched.jid)]
+            clients = ["live"] + ["fresh%d" % step] * (step % 20 == 0)
+            for client in clients:
+                if client != "live":
+                    js.add(client, watched.account)
+                seen = js(f"await Promise.race([until(() => view({client}) === JSON.stringify(all)),\n"
+                          "    new Promise((end) => setTimeout(end, 20000).unref())]);\n"
+                          f"view({client})", all=expected)
+                assert json.loads(seen) == expected, "\n".join([*story.told, client])
 
 
 def test_a_second_device_sees_what_the_first_one_sends(js):

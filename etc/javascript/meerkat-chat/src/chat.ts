@@ -32,22 +32,11 @@ export interface Host {
 	isOnline(user: string): boolean;
 	/** Puts the chat at the top of the list, or removes it. */
 	list(chat: ChatState, isListed: boolean): void;
+	/** Reads the list again. Without `isNeeded`, only if an answer is under way, which is outdated. */
+	recount(isNeeded: boolean): void;
 	changed(): void;
 	arrived(item: Item, chat: ChatState): void;
 	report(error: ChatError): void;
-}
-
-/** The inbox replaces its last message by that one's edit or deletion. */
-function asMessage(item: Item): Item {
-	const { entry } = item;
-	if (entry.kind !== "edit" && entry.kind !== "delete") return item;
-	const { target, ...rest } = entry;
-	const content = { text: null, reply_to: null, data: null, files: [], encrypted: false, deleted: true };
-	const ids = {
-		id: entry.type === "group" && entry.kind === "edit" ? entry.id : target,
-		client_id: target,
-	};
-	return { key: keyOf(entry.from, target), entry: { ...content, ...rest, ...ids, kind: "message" } };
 }
 
 export class ChatState implements Chat {
@@ -71,13 +60,11 @@ export class ChatState implements Chat {
 	#caughtUpIn?: Session;
 	/** The end of the queue of archive queries, which must not overlap. */
 	#reading: Promise<unknown> = Promise.resolve();
-	/** The inbox's row at the last connection. */
+	/** The inbox's row when the list was last read. */
 	#row?: InboxRow;
-	/** The id that a read position must name to reset the server's count, and the last id that one has named. */
+	/** The id of the last message that was counted, and the last id that a read position has named. */
 	#lastId?: string;
 	#markedId?: string;
-	/** Ids before `#lastId`. Any other one is taken for an edit of the last message, which counts as that. */
-	readonly #earlierIds = new Set<string | undefined>();
 
 	constructor(address: string, type: Header["type"], host: Host) {
 		this.address = address;
@@ -99,6 +86,7 @@ export class ChatState implements Chat {
 				this.#timeline.add(item);
 				this.#outbox.settle(item.key);
 				this.#changed();
+				if (this.#needsRecount(item.entry, true)) host.recount(true);
 				if (this.#timeline.hasCrossed(item)) this.#putInOrder();
 			},
 			failed: (item, error) => {
@@ -119,7 +107,8 @@ export class ChatState implements Chat {
 
 	get last(): Message | null {
 		const listed = this.#row?.last;
-		return this.messages.at(-1) ?? (listed && this.#fold([asMessage(listed)]).at(-1)) ?? null;
+		const lastOf = (messages: Message[]) => messages.findLast(({ deleted }) => !deleted);
+		return lastOf(this.messages) ?? (listed && lastOf(this.#fold([listed]))) ?? null;
 	}
 
 	get hasOlder(): boolean {
@@ -220,8 +209,6 @@ export class ChatState implements Chat {
 	setRow(row: InboxRow | undefined): void {
 		const last = row?.last?.entry;
 		this.#row = row;
-		this.#return = undefined;
-		this.#earlierIds.clear();
 		this.unread = row?.unread ?? 0;
 		this.#lastId = last?.kind === "members" ? last.client_id : last?.id;
 		if (!this.hasWaiting) this.#markedId = undefined;
@@ -268,9 +255,6 @@ export class ChatState implements Chat {
 			this.#timeline.hasOlder = true;
 			this.#putInOrder();
 		}
-		// An edit in the list does not tell the id by which a deletion names its message.
-		if (item.entry.kind === "delete" && this.#row?.last?.entry.kind === "edit")
-			this.#loadUntil(() => this.messages.length > 0).catch((error) => this.#report(error));
 		this.#changed();
 		this.flush();
 	}
@@ -312,6 +296,7 @@ export class ChatState implements Chat {
 	}
 
 	sessionEnded(): void {
+		this.#return = undefined;
 		this.#typing.reset();
 	}
 
@@ -338,7 +323,7 @@ export class ChatState implements Chat {
 		await this.#reading;
 		this.#isOrderDue = false;
 		await this.#host.online((session) => this.catchUp(session)).catch((error) => this.#report(error));
-		if (this.type === "direct" && this.last?.from === this.#host.user) this.unread = 0;
+		this.#host.recount(true);
 		this.#host.changed();
 	}
 
@@ -453,29 +438,44 @@ export class ChatState implements Chat {
 		const { entry, key, stamp } = item;
 		if (this.#timeline.isRefused(item) || !this.#timeline.see(item)) return;
 		const isOwn = this.#outbox.settle(key) || this.#errors.delete(key);
-		const isCounted = stamp !== undefined && stamp <= (this.#row?.stamp ?? this.#host.since());
-		if (!isCounted && key !== this.#row?.last?.key) this.#count(entry);
+		const isLive = stamp === undefined && key !== this.#row?.last?.key;
+		if (isLive) this.#count(entry);
+		const isListed = stamp !== undefined && stamp <= (this.#row?.stamp ?? this.#host.since());
+		if (!isListed && this.#needsRecount(entry, isLive)) this.#host.recount(true);
 		if (entry.kind === "message") this.#typing.set(entry.from, false);
 		if (!isOwn) this.#host.arrived(item, this);
 	}
 
-	/** Follows the rules of the server's inbox, so that no message needs a query. */
+	#roleIn(entry: Entry): Member["role"] | undefined {
+		if (entry.kind !== "members") return undefined;
+		return entry.members.find(({ jid }) => jid === this.#host.user)?.role;
+	}
+
+	/** Whether only the server knows what the entry does to the list. */
+	#needsRecount(entry: Entry, isLive: boolean): boolean {
+		if (entry.kind === "read") return entry.from === this.#host.user && this.unread > 0;
+		if (entry.kind === "message") return !isLive && entry.id !== this.#lastId;
+		return entry.kind === "delete" || !!this.#roleIn(entry);
+	}
+
+	/** Anticipates the server's inbox, so that a new message and its reading need no query. */
 	#count(entry: Entry): void {
-		const { user } = this.#host;
-		const role =
-			entry.kind === "members" ? entry.members.find(({ jid }) => jid === user)?.role : undefined;
+		const isOwn = entry.from === this.#host.user;
+		const role = this.#roleIn(entry);
 		if (role === "none") {
 			this.members = [];
+			this.#return = undefined;
 			this.setRow(undefined);
 			this.#host.list(this, false);
-		} else if (role || entry.kind === "message" || entry.kind === "delete") {
-			this.unread = entry.from === user ? 0 : this.unread + 1;
-			if (this.unread <= 1 || this.#earlierIds.size > KEPT) this.#earlierIds.clear();
-			this.#earlierIds.add(this.#lastId);
-			this.#lastId = role ? entry.client_id : entry.id;
+		} else if (entry.kind === "message") {
+			this.unread = isOwn ? 0 : this.unread + 1;
+			this.#lastId = entry.id;
 			this.#host.list(this, true);
-		} else if (entry.kind === "read" && entry.from === user && !this.#earlierIds.has(entry.target)) {
+		} else if (entry.kind === "read" && isOwn && entry.target === this.#lastId) {
 			this.unread = 0;
+		} else {
+			return;
 		}
+		this.#host.recount(false);
 	}
 }

@@ -6,7 +6,14 @@ import { ChatError } from "./errors.js";
 import { fold } from "./fold.js";
 import { bare, domainOf, NS, randomId, readAddresses, readItem, readStamp } from "./form.js";
 import { check, checkAddress, checkFields, checkText } from "./input.js";
-import { enableCarbons, findUploadService, readInbox, readNewestStamp, requestSlot } from "./queries.js";
+import {
+	enableCarbons,
+	findUploadService,
+	type InboxRow,
+	readInbox,
+	readNewestStamp,
+	requestSlot,
+} from "./queries.js";
 import { refusal, Session, type Settings } from "./session.js";
 import type { Attachment, Chat, Events, Options, Status } from "./types.js";
 
@@ -49,6 +56,8 @@ export class ChatClient {
 	#since?: number;
 	#uploadService?: string;
 	#isChangeDue = false;
+	/** While the list is being read again. */
+	#recounting?: { isDue: boolean };
 
 	constructor(options: Options) {
 		checkFields(options, "The options", ["user", "token", "url", "groupDomain", "timeout"]);
@@ -77,6 +86,10 @@ export class ChatClient {
 					...(isListed ? [chat] : []),
 					...this.#listed.filter((other) => other !== chat),
 				];
+			},
+			recount: (isNeeded) => {
+				if (this.#recounting) this.#recounting.isDue = true;
+				else if (isNeeded) this.#recount();
 			},
 			changed: () => this.#changed(),
 			arrived: (item, chat) => {
@@ -317,12 +330,9 @@ export class ChatClient {
 		this.#since ??= await readNewestStamp(session, this.user);
 		await enableCarbons(session);
 		session.send(xml("presence"));
-		const inbox = (await readInbox(session, this.user)).filter((row) => this.#isChat(row));
-		const rows = new Map(inbox.map((row) => [this.#chat(row.chat), row]));
-		const all = [...this.#chats.values()];
-		for (const chat of all) chat.setRow(rows.get(chat));
-		this.#listed = [...new Set([...this.#listed.filter((chat) => chat.hasWaiting), ...rows.keys()])];
+		this.#setList(await readInbox(session, this.user));
 
+		const all = [...this.#chats.values()];
 		const work = async () => {
 			for (let chat = all.pop(); chat; chat = all.pop()) {
 				try {
@@ -336,6 +346,33 @@ export class ChatClient {
 			}
 		};
 		await Promise.all(Array.from({ length: QUERIES_MAX }, work));
+	}
+
+	#setList(inbox: InboxRow[]): void {
+		const rows = new Map(
+			inbox.filter((row) => this.#isChat(row)).map((row) => [this.#chat(row.chat), row]),
+		);
+		for (const chat of this.#chats.values()) chat.setRow(rows.get(chat));
+		this.#listed = [...new Set([...this.#listed.filter((chat) => chat.hasWaiting), ...rows.keys()])];
+	}
+
+	/** An answer is dropped if something was counted meanwhile, since it may or may not include that. */
+	async #recount(): Promise<void> {
+		const recounting = { isDue: true };
+		this.#recounting = recounting;
+		try {
+			while (recounting.isDue) {
+				const inbox = await this.#online((session) => {
+					recounting.isDue = false;
+					return readInbox(session, this.user);
+				});
+				if (!recounting.isDue) this.#setList(inbox);
+			}
+		} catch (error) {
+			if ((error as ChatError).code !== "offline") this.#emit("error", error as ChatError);
+		}
+		this.#recounting = undefined;
+		this.#changed();
 	}
 
 	#goOnline(session: Session): void {
