@@ -25,7 +25,8 @@ PYTHON = [sys.executable, "-s", "-u"]
 # The settings that a simulation takes from its caller. They are part of each replay command.
 SETTINGS = ("CI_FULL", "MEERKAT_TEST_STORAGE", "MEERKAT_TEST_NODES", "MEERKAT_TEST_LOG", "MEERKAT_TEST_KEEP",
             "MEERKAT_TEST_LATE", "MEERKAT_TEST_TIMEOUT", "MEERKAT_POSTGRES_BIN", "MEERKAT_RELEASES",
-            "MEERKAT_TEST_COMPATIBILITY", "MEERKAT_TEST_WORKAROUNDS_OFF", "MEERKAT_TEST_INTERNATIONAL")
+            "MEERKAT_TEST_COMPATIBILITY", "MEERKAT_TEST_WORKAROUNDS_OFF", "MEERKAT_TEST_INTERNATIONAL",
+            "MEERKAT_TEST_SEEDS")
 BACKENDS = ("sqlite", "memory", "pgsql", "weak", "weak-serial")
 ENVIRONMENT = {
     "PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "LANG": "C.UTF-8", "TZ": "UTC",

@@ -92,24 +92,6 @@ def badge(app_server, person, story):
             return int(summary["message-count"])
 
 
-@pytest.mark.simulated(only=True, part="months")
-def test_a_quiet_group_stays_in_the_list_while_she_is_a_member(site):
-    s = site(mam={"retention": "90d"})
-    alice, bob = App(s), App(s)
-    group = Group(s, alice, bob)
-    say(alice, group, "old")
-    say(alice, bob, "old")
-    time.sleep(5)
-    sim.skip(100 * 86400)
-    time.sleep(15)
-    assert (list(bob.chats()), shown(bob, group)) == ([group.jid], (0, None))
-    assert ">old<" not in str(s.command("storage export", jid=bob.jid))
-    say(alice, group, "new")
-    assert shown(bob, group) == (1, "new")
-    s.command("muc-light affiliation", room=group.jid, jid=bob.jid, affiliation="none")
-    assert bob.chats() == {}
-
-
 def test_the_message_of_a_removed_account_can_be_read(s):
     alice, bob = App(s), App(s)
     id_ = say(alice, bob, "Goodbye")
@@ -138,20 +120,6 @@ def test_a_chat_that_she_has_marked_as_unread_outlasts_a_deletion(s, connect):
     inbox.change(connect(bob.account, server=s), alice.jid, "<read>false</read>")
     delete(alice, bob, old)
     assert shown(bob, alice) == (1, "his own")
-
-
-@pytest.mark.simulated(only=True, part="months")
-def test_a_purge_by_age_leaves_the_later_messages_unread(site):
-    s = site()
-    alice, bob = App(s), App(s)
-    say(alice, bob, "old")
-    time.sleep(5)
-    sim.skip(3 * 86400)
-    time.sleep(15)
-    say(alice, bob, "new")
-    assert shown(bob, alice) == (2, "new")
-    s.ctl("mam", "purge", bob.jid, "2")
-    assert shown(bob, alice) == (1, "new")
 
 
 def test_a_count_is_found_behind_pages_of_other_entries(s):
@@ -197,3 +165,36 @@ def test_mongooseim_counts_notices_and_deletions(site):
     bob.ok("PUT", "/chats/%s/read" % group.jid, {"id": first})
     delete(alice, group, second)
     assert shown(bob, group) == (4, "delete")
+
+
+# These come last, because the shared server's certificate expires meanwhile.
+@pytest.mark.simulated(only=True, part="months")
+def test_a_quiet_group_stays_in_the_list_while_she_is_a_member(site):
+    s = site(mam={"retention": "90d"})
+    alice, bob = App(s), App(s)
+    group = Group(s, alice, bob)
+    say(alice, group, "old")
+    say(alice, bob, "old")
+    time.sleep(5)
+    sim.skip(100 * 86400)
+    time.sleep(15)
+    assert (list(bob.chats()), shown(bob, group)) == ([group.jid], (0, None))
+    assert ">old<" not in str(s.command("storage export", jid=bob.jid))
+    say(alice, group, "new")
+    assert shown(bob, group) == (1, "new")
+    s.command("muc-light affiliation", room=group.jid, jid=bob.jid, affiliation="none")
+    assert bob.chats() == {}
+
+
+@pytest.mark.simulated(only=True, part="months")
+def test_a_purge_by_age_leaves_the_later_messages_unread(site):
+    s = site()
+    alice, bob = App(s), App(s)
+    say(alice, bob, "old")
+    time.sleep(5)
+    sim.skip(3 * 86400)
+    time.sleep(15)
+    say(alice, bob, "new")
+    assert shown(bob, alice) == (2, "new")
+    s.ctl("mam", "purge", bob.jid, "2")
+    assert shown(bob, alice) == (1, "new")
