@@ -35,6 +35,7 @@ NEEDS = {"acme": {"directory": "https://127.0.0.1:1/"}, "component": {"secret": 
          "app-push": {"mongoosepush": {"app": {"url": "https://127.0.0.1:1"}}},
          "oidc": {"issuer": "https://127.0.0.1:1", "client_id": "chat", "client_secret": "secret"},
          "events-nats": {"tls": "verify"}, "events-rabbitmq": {"tls": "verify"},   # or the check connects
+         "jwt": {"algorithm": "HS256", "secret": "x" * 32, "audience": "chat"},
          "cluster": {"name": "a", "address": "127.0.0.1:5290"},
          "services": {"type": "stun", "port": 3478}, "sites": {"folder": "/nonexistent"}}
 DEPENDENCIES = "http http-client adhoc disco roster presence caps pubsub private push events vcard".split()
