@@ -269,6 +269,11 @@ int mk_account_set_password(struct mk_store *st, const struct mk_jid *user,
 		: mk_account_change_password(st, user, password, MK_ENDS_ACCOUNT_GRANTS);
 }
 
+int mk_account_replace_password(struct mk_store *st, const struct mk_jid *user, struct mk_str password)
+{
+	return mk_account_change_password(st, user, password, MK_ENDS_ONLY_PASSWORD);
+}
+
 int mk_account_add_imported(struct mk_store *st, const struct mk_jid *user, struct mk_str password)
 {
 	return store_password(st, user, password, true, true);

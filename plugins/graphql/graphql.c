@@ -10,6 +10,7 @@
  */
 #include "graphql.h"
 #include "../lib/json-members/json_members.h"
+#include "../lib/kept-logins/kept_logins.h"
 #include "../lib/static-file/static-file.h"
 #include "json.h"
 #include "../lib/sse/sse.h"
@@ -58,7 +59,7 @@ static const struct mk_conf_item items[] = {
 		"in MongooseIM 6.8."),
 	MK_CONF_B(struct settings, keep_logins, "no",
 		"changeUserPassword leaves the account its sessions, tokens and push notifications, as in "
-		"MongooseIM. It then locks nobody out."),
+		"MongooseIM. It then locks nobody out. So does a password that `import --sync` brings."),
 	MK_CONF_FIELD(struct settings, export_folder, const char *, MK_CONF_FILE, MK_CONF_RELOAD, NULL, NULL,
 		"A folder besides the data directory in which retrievePersonalData may create files."),
 	MK_CONF_ENTRIES(struct settings, host_types, &type_schema, "Settings for single host types."),
@@ -441,8 +442,14 @@ static const struct mk_http_route route[] = { ROUTE("graphql", for_all), ROUTE("
 	REST("muc-lights/", ALL & ~MK_HTTP_GET), REST("inbox/", MK_HTTP_DELETE) };
 static const struct mk_http_routes routes = MK_HTTP_ROUTES(route);
 
+static bool keeps_logins(struct mk_inst *i)
+{
+	return ((const struct settings *)mk_inst_conf(i))->keep_logins;
+}
+
 static int start(struct mk_inst *i)
 {
+	static const struct kept_logins_svc kept = { .size = sizeof kept, .are_kept = keeps_logins };
 	int r = table_start(i);
 
 	if (r == 0)
@@ -455,6 +462,8 @@ static int start(struct mk_inst *i)
 		r = traffic_start(i);
 	if (r == 0)
 		r = mk_service_offer(i, "http-routes", 1, &routes);
+	if (r == 0)
+		r = mk_service_offer(i, KEPT_LOGINS, 1, &kept);
 	if (r == 0)
 		introspections = mk_rate_new();
 	return r;

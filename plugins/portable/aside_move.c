@@ -130,7 +130,8 @@ static bool copy_part(struct mk_inst *i, const struct mk_portable_svc *s, void *
 static bool has_own_suspension(const struct mk_jid *user)
 {
 	char *reason = mk_suspended_reason(user);
-	const bool has = mk_account_is_suspended(user) && !mk_streq(reason, ASIDE_SUSPENSION);
+	const bool has = mk_account_is_suspended(user) && !mk_streq(reason, ASIDE_SUSPENSION) &&
+		!mk_streq(reason, IMPORT_GONE_SUSPENSION);
 
 	mk_free(reason);
 	return has;

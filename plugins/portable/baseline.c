@@ -184,49 +184,48 @@ void baseline_append(struct baseline_key key, const struct baseline *b)
 	mk_buf_free(&row.keys);
 }
 
-static int visit(struct mk_str domain, struct mk_str name, int (*fn)(const struct mk_jid *user, void *arg),
-	void *arg)
+int baseline_each_row(struct mk_store *st, const struct mk_jid *domain, baseline_fn *fn, void *arg)
 {
-	struct mk_jid *user;
-	int r = name.n != 0 && memchr(name.p, '@', name.n) != NULL ? mk_jid_parse(name, &user)
-		: mk_jid_make(name, domain, MK_STR_NONE, &user);
+	struct mk_cursor c = { .table = &baseline_table, .domain = mk_jid_domain(domain) };
 
-	if (r < 0)
-		return 0;
-	r = fn(user, arg);
-	mk_jid_unref(&user);
-	return r;
+	MK_EACH_ROW(row, st, &c) {
+		const struct mk_str name = mk_value_str(&row->v[USER]);
+		struct mk_jid *user;
+		struct baseline b;
+
+		if ((name.n != 0 && memchr(name.p, '@', name.n) != NULL ? mk_jid_parse(name, &user)
+			: mk_jid_make(name, c.domain, MK_STR_NONE, &user)) < 0)
+			continue;
+		row_read(row->v, &b);
+		const int r = fn((struct baseline_key){ domain, user, row->v[ADDITION].as.i != 0 }, &b, arg);
+
+		baseline_fini(&b);
+		mk_jid_unref(&user);
+		if (r != 0)
+			return r;
+	}
+	return mk_store_code(c.status);
+}
+
+/* from: NULL for accounts and rooms. */
+struct visit { const struct source *from; int (*fn)(const struct mk_jid *user, void *arg); void *arg; };
+
+static int visit(struct baseline_key key, const struct baseline *b, void *arg)
+{
+	const struct visit *v = arg;
+
+	return (v->from == NULL ? !key.is_addition : key.is_addition && count_items_of(b, v->from) > 0)
+		? v->fn(key.user, v->arg) : 0;
 }
 
 int baseline_each(struct mk_store *st, const struct mk_jid *domain,
 	int (*fn)(const struct mk_jid *user, void *arg), void *arg)
 {
-	struct mk_cursor c = { .table = &baseline_table, .domain = mk_jid_domain(domain) };
-	int r;
-
-	MK_EACH_ROW(row, st, &c)
-		if (row->v[ADDITION].as.i == 0 &&
-		    (r = visit(c.domain, mk_value_str(&row->v[USER]), fn, arg)) != 0)
-			return r;
-	return mk_store_code(c.status);
+	return baseline_each_row(st, domain, visit, &(struct visit){ NULL, fn, arg });
 }
 
 int baseline_each_addition(struct mk_store *st, const struct mk_jid *domain, const struct source *from,
 	int (*fn)(const struct mk_jid *user, void *arg), void *arg)
 {
-	struct mk_cursor c = { .table = &baseline_table, .domain = mk_jid_domain(domain) };
-	struct baseline b;
-	int r;
-
-	MK_EACH_ROW(row, st, &c) {
-		if (row->v[ADDITION].as.i == 0)
-			continue;
-		row_read(row->v, &b);
-		const bool has_items = count_items_of(&b, from) > 0;
-
-		baseline_fini(&b);
-		if (has_items && (r = visit(c.domain, mk_value_str(&row->v[USER]), fn, arg)) != 0)
-			return r;
-	}
-	return mk_store_code(c.status);
+	return baseline_each_row(st, domain, visit, &(struct visit){ from, fn, arg });
 }

@@ -24,7 +24,7 @@ struct baseline {
 	struct mk_buf items;           /* see baseline_add                   */
 	struct mk_buf sections;        /* see baseline_begin_section            */
 	struct key_digests keys;
-	bool is_suspended;
+	bool is_suspended;             /* of a room: an import has not made it yet */
 };
 
 /* Whose it is. Additions to an account (MK_PORTABLE_EXISTING) come from other sources, and have their own. */
@@ -48,11 +48,14 @@ int baseline_read(struct mk_store *st, struct baseline_key key, struct baseline 
 int baseline_write(struct mk_store *st, struct baseline_key key, const struct baseline *b);
 /* The same by write-behind, for an account that is new. */
 void baseline_append(struct baseline_key key, const struct baseline *b);
+/* Calls fn with each baseline of the domain, until it returns other than 0. A service comes as an account of
+ * the domain, with its address as the name. */
+typedef int baseline_fn(struct baseline_key key, const struct baseline *b, void *arg);
+int baseline_each_row(struct mk_store *st, const struct mk_jid *domain, baseline_fn *fn, void *arg);
 /* Calls fn with each account and room of the domain that was imported, until it fails. */
 int baseline_each(struct mk_store *st, const struct mk_jid *domain,
 	int (*fn)(const struct mk_jid *user, void *arg), void *arg);
-/* The same for the additions to which this source has brought items. A service comes as an account of the
- * domain, with its address as the name. */
+/* The same for the additions to which this source has brought items. */
 int baseline_each_addition(struct mk_store *st, const struct mk_jid *domain, const struct source *from,
 	int (*fn)(const struct mk_jid *user, void *arg), void *arg);
 

@@ -1,9 +1,9 @@
 /*
  * portable/closing.c - --close-gone: closes the accounts, rooms and domains that the source no longer has
  *
- * An account or a room is set aside, and a domain is disabled. Only this source must have brought it, and
- * nobody must have used it here. A later sync that has the name again opens it. On the thread that reads the
- * document.
+ * An account or a room is set aside, and a domain is disabled. A plain sync only suspends accounts. Only this
+ * source must have brought it, and nobody must have used it here. A later sync that has the name again opens
+ * it. On the thread that reads the document.
  */
 #include "import.h"
 
@@ -14,12 +14,10 @@
 
 #include "aside.h"
 
-#define FEW 10 /* so many may be gone, whatever their share */
-
 #define USED "left open: they are gone at the source, but have been used here"
 #define SHARED "left open: the source lacks them, but may not be the only one that has brought them"
 #define MOVED "they have moved here already; name one to include it"
-#define MANY "left open: most are gone at the source, which may be incomplete; name each one to close it"
+#define MANY "left open: most are gone at the source, which may be incomplete; see --accept removals"
 
 /* The sources that have listed a dynamic domain, and what --close-gone has done with it. */
 enum { DOMAIN, LISTED_BY, CLOSED, COLUMNS };
@@ -38,9 +36,9 @@ const struct mk_table source_domain_table = { .size = sizeof source_domain_table
 	.needs = MK_NEEDS(0),
 	.traits = MK_HOME_REGION };
 
-static bool are_many(uint64_t gone, uint64_t all)
+static bool are_many(const struct importing *x, uint64_t gone, uint64_t all)
 {
-	return gone > FEW && gone > all / 2;
+	return import_are_many(gone, all) && !(x->c->accepts & ACCEPT_REMOVALS);
 }
 
 /* ---- accounts and rooms ---- */
@@ -132,12 +130,18 @@ static int check_gone(struct importing *x, const struct mk_jid *domain, const st
 static int close_address(struct importing *x, const struct mk_jid *domain, const struct mk_jid *address,
 	bool is_one_of_many)
 {
-	const char *closed = x->c->is_trial ? "would be set aside" : "set aside";
+	const struct portable_conf *c = x->c;
+	const char *closed = c->is_trial ? "would be set aside" : "set aside";
 	const char *stays = is_one_of_many ? MANY : NULL;
 	int r = check_gone(x, domain, address, &stays);
 
-	if (r == 0 && stays == NULL && !x->c->is_trial)
-		r = aside_move(x->c->inst, x->st, domain, address, ASIDE_GONE);
+	if (!c->closes_gone) {
+		stays = stays != NULL || mk_account_is_suspended(address) ? IMPORT_GONE : NULL;
+		closed = c->is_trial ? "would be suspended" : "suspended: they are gone at the source";
+	}
+	if (r == 0 && stays == NULL && !c->is_trial)
+		r = c->closes_gone ? aside_move(c->inst, x->st, domain, address, ASIDE_GONE)
+				   : mk_suspended_put(x->st, address, IMPORT_GONE_SUSPENSION);
 	if (r == 0)
 		tally_add(&x->tally, mk_claim_domain(address).n != 0 ? "rooms" : "accounts",
 			stays != NULL ? stays : closed, 1, address);
@@ -166,10 +170,10 @@ int closing_address(struct importing *x, const struct mk_jid *domain, const char
 	struct mk_jid *address = NULL;
 	int r = mk_jid_parsez(name, &address);
 
-	if (r == 0 && are_many(gone, all))
+	if (r == 0 && are_many(x, gone, all))
 		r = is_of_former_domain(x, domain, address);
 	if (r >= 0)
-		r = close_address(x, domain, address, are_many(gone, all) && r == 0);
+		r = close_address(x, domain, address, are_many(x, gone, all) && r == 0);
 	mk_jid_unref(&address);
 	return r;
 }
@@ -304,7 +308,7 @@ int closing_domains(struct importing *x)
 		if (c->differs != NULL)
 			compare_report(x, gone.v[k], "domains", NULL, "only here");
 		else if (c->closes_gone)
-			r = close_domain(x, gone.v[k], are_many(gone.n, all));
+			r = close_domain(x, gone.v[k], are_many(x, gone.n, all));
 		else
 			tally_add(&x->tally, "domains", IMPORT_GONE, 1, gone.v[k]);
 	}

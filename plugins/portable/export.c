@@ -8,6 +8,7 @@
 
 #include <errno.h>
 #include <meerkat/address_state.h>
+#include <meerkat/domains.h>
 #include <meerkat/export.h>
 #include <meerkat/io.h>
 #include <meerkat/person.h>
@@ -116,6 +117,8 @@ static void begin_host(struct exporting *x, const struct mk_jid *d)
 		return;
 	struct mk_elem *host = mk_elem_new(x->p.arena, "host", NS_PIE);
 	mk_elem_set(host, "jid", mk_jid_full(d));
+	if (mk_domain_is_disabled(d) && (x->c->only == NULL || mk_jid_local(x->c->only).n == 0))
+		mk_elem_set(host, MK_PORTABLE_DISABLED, "true");
 	mk_elem_render(&x->out, host, NS_PIE);
 	x->out.n -= strlen("/>");
 	MK_BUF_LIT(&x->out, ">\n");
@@ -317,8 +320,8 @@ static int write_services(struct exporting *x, const struct domains *all)
 		x->is_incomplete |= mk_domain_type(x->domain) == NULL;
 		if (mk_domain_type(x->domain) == NULL)
 			tally_add(&x->left, "disabled domains", "written without rooms and services; "
-				"'domain enable' them for a whole export. Disable them again after "
-				"the import", 1, x->domain);
+				"'domain enable' them for a whole export, and then disable them on "
+				"both servers", 1, x->domain);
 		parts_each(x->domain, write_addresses, x);
 		if (x->has_host)
 			MK_BUF_LIT(&x->out, "</host>\n");

@@ -1,7 +1,7 @@
 /*
  * portable/gone.c - addresses that an earlier import had, and that the source no longer has
  *
- * Without --close-gone, accounts and rooms are only named, since a source may be a part of the old server.
+ * closing.c decides what becomes of accounts and rooms.
  * An outside user or a service is in a document only as long as it has data, so it loses what it had. Eight
  * bytes are kept for each address of the document. On the thread that reads it.
  */
@@ -73,15 +73,15 @@ static int compare_absent(struct importing *x, struct mk_jid *domain)
 }
 
 /* The imported accounts and rooms of a domain, by is_room. */
-struct census {
+struct roll {
 	struct importing *x;
 	const struct mk_jid *domain;
-	struct mk_buf gone[2];         /* for --close-gone: addresses, each with a 0 behind it */
+	struct mk_buf gone[2];         /* to be closed: addresses, each with a 0 behind it */
 	uint64_t gone_n[2];
 	uint64_t n[2];
 };
 
-static int note_gone(struct census *c, const struct mk_jid *user, bool is_room)
+static int note_gone(struct roll *c, const struct mk_jid *user, bool is_room)
 {
 	struct importing *x = c->x;
 	int r = 0;
@@ -96,7 +96,7 @@ static int note_gone(struct census *c, const struct mk_jid *user, bool is_room)
 	c->gone_n[is_room] += r > 0;
 	if (r > 0 && x->c->differs != NULL)
 		compare_report(x, user, is_room ? "rooms" : "accounts", NULL, "only here");
-	else if (r > 0 && x->c->closes_gone)
+	else if (r > 0 && (x->c->closes_gone || !is_room))
 		mk_buf_add(&c->gone[is_room], mk_jid_full(user), strlen(mk_jid_full(user)) + 1);
 	else if (r > 0)
 		tally_add(&x->tally, is_room ? "rooms" : "accounts", IMPORT_GONE, 1, user);
@@ -104,9 +104,9 @@ static int note_gone(struct census *c, const struct mk_jid *user, bool is_room)
 }
 
 /* A service whose last room is gone is not in the document, nor a tenant whose last account is. */
-static int visit(const struct mk_jid *user, void *census)
+static int visit(const struct mk_jid *user, void *roll)
 {
-	struct census *c = census;
+	struct roll *c = roll;
 	const bool is_room = mk_claim_domain(user).n != 0;
 	int r = has(&c->x->seen, mk_jid_domain(user));
 
@@ -122,7 +122,7 @@ static int visit(const struct mk_jid *user, void *census)
 /* only: the one address to look at, or NULL. */
 static int report_domain(struct importing *x, const struct mk_jid *domain, const struct mk_jid *only)
 {
-	struct census c = { .x = x, .domain = domain };
+	struct roll c = { .x = x, .domain = domain };
 	int r = only != NULL ? note_gone(&c, only, mk_claim_domain(only).n != 0)
 		: baseline_each(x->st, domain, visit, &c);
 

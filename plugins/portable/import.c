@@ -309,12 +309,14 @@ static int begin(struct storing *t)
 	struct account *a = t->a;
 	int r = 0;
 
-	if (t->x->c->senders)
+	if (t->x->c->senders || (r = holder_was_removed(t)) != 0)
 		a->state = IS_REFUSED;
 	else if (a->is_service)
 		a->state = IS_HERE;
 	else
 		r = a->is_claimed ? ask_for_room(t) : ask(t);
+	if (r > 0)
+		return 0;
 	if (r == 0 && a->state == IS_NEW && t->x->c->differs != NULL)
 		compare_report(t->x, a->user, import_kind(a), NULL, "missing");
 	if (r == 0 && a->state == IS_HERE && passes_over(t->x, a))
@@ -344,11 +346,15 @@ static int finish(struct storing *t)
 
 	if (a->mark.after != 0)
 		compare_keep_times(a);
+	if (!a->is_service)
+		holder_note_census(t->x, a);
 	t->result = compare_end(t);
-	/* An earlier room of this name may have left a baseline, so this one can't be appended. */
+	/* An earlier room of this name may have left a baseline, so this one can't be appended. It is written
+	 * again when the room is made: from then on, a missing room has been removed here. */
 	if (t->result == 0 && a->state == IS_NEW && a->has_new_baseline && a->is_claimed) {
+		a->baseline.is_suspended = true;
 		t->result = compare_remember(t->st, a);
-		a->has_new_baseline = false;
+		a->baseline.is_suspended = a->has_new_baseline = false;
 	}
 	return t->result;
 }
@@ -391,6 +397,12 @@ static bool add_senders(struct mk_inst *i, const struct mk_portable_svc *s, void
 	return false;
 }
 
+static void count_children(struct account *a, const struct mk_elem *all)
+{
+	for (const struct mk_elem *e = mk_elem_first(all); e != NULL; e = mk_elem_next(e))
+		census_add(&a->census, NULL, e);
+}
+
 static void piece_run(struct mk_inst *, struct mk_store *st, void *piece)
 {
 	struct piece *p = piece;
@@ -407,7 +419,9 @@ static void piece_run(struct mk_inst *, struct mk_store *st, void *piece)
 	if (!p->a->is_claimed)
 		suspension_take(p->all, &p->a->suspended);
 	if (is_wanted(x, p->a) && t.result == 0 && x->failed == 0) {
-		holder_note_messages(x, p->a, p->all);
+		count_children(p->a, p->all);
+		if (p->is_last && p->a->room != NULL)
+			count_children(p->a, p->a->room);
 		compare_elements(&t, p->all);
 	}
 	if (p->is_last && is_wanted(x, p->a) && t.result == 0 && x->failed == 0)
@@ -701,6 +715,7 @@ int import_absent(struct importing *x, const struct mk_jid *user, const struct m
 	struct account *a = x->account[x->n++] = account_new(x, user, domain);
 	struct piece *p = piece_new(x, a);
 
+	holder_read(x, &a->holder, NULL);
 	a->is_absent = true;
 	a->must_exist = mk_jid_local(user).n != 0;
 	a->is_claimed = a->is_service = !a->must_exist;
@@ -728,7 +743,7 @@ static int read_user(struct importing *x, const struct mk_elem *shown)
 	struct account *a = account_new(x, user, x->domain);
 	mk_jid_unref(&user);
 	a->must_exist = mk_streq(mk_elem_attr(shown, MK_PORTABLE_EXISTING), "true");
-	holder_read(&a->holder, shown);
+	holder_read(x, &a->holder, shown);
 	if (!a->must_exist) {
 		domains_add(&x->listed, x->domain);
 		read_password(x, a, mk_elem_copy(a->arena, shown));
@@ -739,13 +754,12 @@ static int read_user(struct importing *x, const struct mk_elem *shown)
 	return read_account(x, a);
 }
 
-/* Whether only part of the document is wanted, and room, which is below d, does not belong to it. */
-static bool is_passed_over(const struct importing *x, const struct mk_jid *room, const struct mk_jid *d)
+bool import_is_passed_over(const struct importing *x, const struct mk_jid *address, const struct mk_jid *d)
 {
 	const struct mk_jid *only = x->c->only;
 
-	return only != NULL && !mk_jid_eq(only, room) && (mk_jid_local(only).n != 0 ||
-		(!mk_str_eq(mk_jid_domain(only), mk_jid_domain(room)) && !mk_jid_eq(only, d)));
+	return only != NULL && !mk_jid_eq(only, address) && (mk_jid_local(only).n != 0 ||
+		(!mk_str_eq(mk_jid_domain(only), mk_jid_domain(address)) && !mk_jid_eq(only, d)));
 }
 
 static int read_room(struct importing *x, const struct mk_elem *shown)
@@ -764,11 +778,11 @@ static int read_room(struct importing *x, const struct mk_elem *shown)
 			"set 'host' of muc or muc-light, restart, and import again",
 			(int)mk_jid_domain(room).n, mk_jid_domain(room).p), 1, room);
 		mk_arena_free(&t);
-	} else if (!is_passed_over(x, room, domain)) {
+	} else if (!import_is_passed_over(x, room, domain)) {
 		struct account *a = account_new(x, room, domain);
 		a->is_claimed = true;
 		a->room = mk_elem_copy(a->arena, shown);
-		holder_read(&a->holder, shown);
+		holder_read(x, &a->holder, shown);
 		a->must_exist = mk_streq(mk_elem_attr(shown, MK_PORTABLE_EXISTING), "true");
 		r = read_account(x, a);
 	}
@@ -791,7 +805,7 @@ static int read_service(struct importing *x, const struct mk_elem *shown)
 		tally_add(&x->tally, "services", mk_arena_printf(t, "left out: no plugin at %s",
 			mk_jid_full(service)), 1, service);
 		mk_arena_free(&t);
-	} else if (!is_passed_over(x, service, domain)) {
+	} else if (!import_is_passed_over(x, service, domain)) {
 		struct account *a = account_new(x, service, domain);
 		a->is_claimed = true;
 		a->is_service = true;
@@ -952,6 +966,7 @@ static int room_run(struct importing *x, struct mk_store *st, struct account *a)
 	parts_each(a->domain, make_room, &t);
 	if (t.result == -MK_EAGAIN || t.result == -MK_EIO)
 		return t.result;
+	a->has_new_baseline |= t.result >= 0 && a->state == IS_NEW && !x->c->is_trial;
 	if (t.result >= 0)
 		tally_add(&x->tally, "rooms", stored(x, a), 1, NULL);
 	else
@@ -980,7 +995,7 @@ static int replace_keys(struct importing *x, struct mk_source_account *s, struct
 	int r = 0;
 
 	for (uint32_t k = 0; r == 0 && k < n; k++)
-		r = import_before_password(x->st, whose[k]);
+		r = import_before_password(x->st, x, whose[k]);
 	if (r == 0)
 		r = mk_account_add_many(x->st, s, n, true);
 	for (uint32_t k = 0; r == 0 && k < n; k++)
@@ -1246,11 +1261,12 @@ static bool is_skipped(const struct importing *x, const struct mk_jid *host)
 static int read_any_host(struct importing *x, const struct mk_elem *shown)
 {
 	struct mk_jid *host = parse_domain(mk_elem_attr(shown, "jid"));
+	const bool was_disabled = host != NULL && mk_streq(mk_elem_attr(shown, MK_PORTABLE_DISABLED), "true");
+	int r = was_disabled ? tenant_read_disabled(x, host) : 0;
 	const struct mk_jid *disabled = tenant_of(&x->disabled, host);
-	int r;
 
-	if (is_skipped(x, host)) {
-		r = 0;
+	if (r < 0 || is_skipped(x, host)) {
+		/* Its content is passed over. */
 	} else if (tenant_of(&x->planned, host) != NULL) {
 		r = count_host(x, host, "would be stored with their new domain");
 	} else if (disabled == NULL) {
@@ -1284,7 +1300,13 @@ static int read_document(struct importing *x)
 		r = read_host(x, e);
 	} else if (r > 0 && is_format(e, "server-data")) {
 		mk_document_enter(x->doc);
-		while ((r = mk_document_next(x->doc, a, &e)) > 0) {
+		if ((r = mk_document_next(x->doc, a, &e)) >= 0) {
+			const int checked = check_source(x,
+				r > 0 && mk_elem_is(e, MK_PORTABLE_SURVEY, MK_PORTABLE_NS_ACCOUNT));
+
+			r = checked < 0 ? checked : r;
+		}
+		for (; r > 0; r = mk_document_next(x->doc, a, &e)) {
 			if (mk_elem_is(e, "include", NS_XINCLUDE))
 				r = mk_document_refuse(x->doc,
 					"this leads to another file (%s), which 'meerkatctl "

@@ -5,12 +5,20 @@
 #define MK_PORTABLE_IMPORT_H
 
 #include "baseline.h"
+#include "census.h"
 #include "inner.h"
 
 #define ACCOUNTS 4000                  /* made at a time                        */
 
 #define IMPORT_CONFLICT "left out: they were changed here and at the source; 'import verify' names them"
 #define IMPORT_GONE     "left as they are: they are gone at the source; 'import verify' names them"
+#define IMPORT_GONE_SUSPENSION "the server that it was imported from no longer has it"
+
+#define IMPORT_FEW 10                  /* so many may be gone, whatever their share */
+static inline bool import_are_many(uint64_t gone, uint64_t all)
+{
+	return gone > IMPORT_FEW && gone > all / 2;
+}
 
 /* The addresses that a document has (gone.c). */
 struct seen { struct mk_buf hashes; uint64_t last_host; struct domains domains; };
@@ -21,7 +29,7 @@ enum state { NOT_ASKED, IS_NEW, IS_HERE, IS_REFUSED };
 struct holder {
 	uint64_t created, archive;
 	uint64_t domain;               /* CREATED of its <domain/>              */
-	int64_t oldest_ms, oldest_of_all_ms;   /* -1: the source does not tell  */
+	int64_t oldest_ms, newest_ms, oldest_of_all_ms;        /* -1: the source does not tell */
 	bool is_revision;              /* created is of MK_PORTABLE_REVISION    */
 };
 
@@ -44,6 +52,7 @@ struct account {
 	bool is_absent;                /* additions that the document no longer has at all */
 	bool is_cut;                   /* the document ended within it: nobody knows what it had */
 	struct holder holder;
+	struct census census;          /* of its pieces so far                  */
 	/* of the thread that has a piece of it */
 	enum state state;
 	char *suspended;               /* why, which may be ""; NULL: it is not */
@@ -76,6 +85,7 @@ struct importing {
 	struct source source;
 	bool has_named_source;         /* so the document has all that the source has */
 	char *lacks;                   /* MK_PORTABLE_LACKS, or NULL            */
+	int64_t oldest_of_all_ms;      /* of the root, or -1                    */
 	struct seen seen;
 	struct domains listed;         /* with a <domain/> or accounts in the document */
 	struct domains tenants;        /* a named source's dynamic domains, with their holder.domain */
@@ -106,6 +116,8 @@ bool import_takes(const struct mk_portable_svc *s, const struct mk_elem *e, uint
 bool import_owns(const struct account *a, const struct mk_inst *i, const struct mk_portable_svc *s);
 /* The domain of the plugin that claims j, as a reference; NULL if none does. */
 struct mk_jid *import_claim_domain(const struct mk_jid *j);
+/* Whether only part of the document is wanted, and the address, which is of domain d, lies outside it. */
+bool import_is_passed_over(const struct importing *x, const struct mk_jid *address, const struct mk_jid *d);
 /* Whether to make attempt k, when the one before gave r; it waits before a repetition. */
 bool import_retries(int r, int k);
 /* Treats the additions to an account, or a service, as if the document had them without content. */
@@ -128,15 +140,20 @@ static inline const char *import_kind(const struct account *a)
 
 /* From the document's root. */
 void source_read(struct importing *x, const struct mk_elem *root);
+/* Whether it is known, and no file that names no source. */
+bool source_is_named(const struct source *s);
 /* Whether the source has no table for the elements of this name or namespace. */
 bool source_lacks(const struct importing *x, const char *word);
 /* Which section of a's baseline tells what this source had at the last import; SIZE_MAX: none. */
 size_t source_find_section(const struct importing *x, const struct account *a, const struct baseline *b);
 
+/* ---- check.c -------------------------------------------------------------------------------- */
+
+/* Before anything is changed. has_survey: it is the current element. 0, or an error. */
+int check_source(struct importing *x, bool has_survey);
+
 /* ---- limits.c ------------------------------------------------------------------------------- */
 
-/* The time of an archived or a waiting message, or of an inbox's entry; INT64_MAX if it has none. */
-int64_t import_time_of(const struct mk_elem *m);
 /* Before s reads t->e, from which it may remove messages. *expired_out: how many new ones are older than the
  * retention. 0, or a failure of storage. */
 int limits_prepare(struct mk_inst *i, const struct mk_portable_svc *s, struct storing *t,
@@ -195,14 +212,21 @@ int marks_remember(struct importing *x, struct mk_store *st, struct account *a);
 
 /* Stored keys of the baseline. NEWEST is the time of the newest message that the source has ever had. */
 enum { HOLDER_CREATED = 8, HOLDER_ARCHIVE, HOLDER_NEWEST, HOLDER_DOUBT, HOLDER_DOMAIN };
+/* Those of its census at the last import. */
+enum { CENSUS_NEWEST = HOLDER_DOMAIN + 1, CENSUS_FIRST, CENSUS_LAST = CENSUS_FIRST + CENSUS_KINDS - 1 };
 
-void holder_read(struct holder *h, const struct mk_elem *tag);
+/* tag may be NULL, for a name that the document lacks. */
+void holder_read(const struct importing *x, struct holder *h, const struct mk_elem *tag);
+/* Whether retention at the source can explain that a message of this time is gone. */
+bool holder_may_have_expired(int64_t oldest_of_all_ms, int64_t message_ms);
 void holder_read_domain(struct importing *x, const struct mk_jid *domain, const struct mk_elem *tag);
 /* After compare_begin. 1: the name has a new holder, and all of the former one is set aside; begin again. 0,
  * or a failure of storage. It may refuse the account. */
 int holder_check(struct storing *t);
-/* For each piece, before it is compared. */
-void holder_note_messages(const struct importing *x, struct account *a, const struct mk_elem *all);
+/* Before the account is looked up. 1 if a sync must not bring it back, 0, or a failure of storage. */
+int holder_was_removed(struct storing *t);
+/* Behind the last piece: notes its census for the baseline. */
+void holder_note_census(const struct importing *x, struct account *a);
 
 /* ---- closing.c; those that return a number: 0, or an error ---------------------------------- */
 
@@ -216,7 +240,8 @@ static inline bool closing_knows_source(const struct importing *x)
 int closing_read_domain(struct importing *x, const struct mk_jid *domain);
 /* After the whole document: names or closes the domains that are gone. An error has a line in x->error. */
 int closing_domains(struct importing *x);
-/* Closes an account or a room. gone, all: how many of that kind the domain has lost, and has imported. */
+/* Closes an account or a room, or without --close-gone suspends an account. gone, all: how many of that kind
+ * the domain has lost, and has imported. */
 int closing_address(struct importing *x, const struct mk_jid *domain, const char *name, uint64_t gone,
 	uint64_t all);
 /* 1 if only this source has brought the account or room. */
@@ -229,7 +254,7 @@ int room_is_used(struct mk_store *st, const struct mk_jid *domain, const struct 
 void key_digests(struct mk_str keys, struct key_digests *out);
 /* For an account that is here, before and after its keys are replaced. If they are of another password, its
  * logins end. 0 or -MK_EAGAIN. */
-int import_before_password(struct mk_store *st, struct account *a);
+int import_before_password(struct mk_store *st, const struct importing *x, struct account *a);
 int import_after_password(struct mk_store *st, const struct importing *x, const struct account *a);
 /* Likewise for a plain password, which it also sets. Errors as of mk_account_set_password. */
 int import_replace_password(struct mk_store *st, const struct importing *x, struct account *a);
@@ -243,6 +268,8 @@ int compare_login(struct storing *t, const struct baseline *base);
 int tenant_read(struct importing *x);
 /* The domain of l that is host, or is directly above it; or NULL. */
 const struct mk_jid *tenant_of(const struct domains *l, const struct mk_jid *host);
+/* For MK_PORTABLE_DISABLED. */
+int tenant_read_disabled(struct importing *x, const struct mk_jid *domain);
 /* A disabled domain has no plugins or credential sources, so it is enabled while its data is stored. */
 int tenant_enable(struct importing *x, const struct mk_jid *domain, bool is_enabled);
 

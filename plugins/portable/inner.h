@@ -22,12 +22,14 @@
 #define MK_PORTABLE_REAL_PASSWORD "meerkat-real-password"
 /* On <user/> or <room/>, for holder.c. CREATED changes when the source creates the name anew; REVISION does
  * then, and at other times too. ARCHIVE identifies its archive. OLDEST is the time of the oldest message that
- * the source has archived for it, in ms since 1970, or 0 if it has none. OLDEST_OF_ALL comes with REVISION,
- * and is that time for all archives of the source. A <domain/> may have CREATED, too. */
+ * the source has archived for it, in ms since 1970, or 0 if it has none. NEWEST is that of the newest one.
+ * All of these are read at one instant. OLDEST_OF_ALL, which may be on <server-data/> instead, is OLDEST for
+ * all archives of the source. A <domain/> may have CREATED, too. */
 #define MK_PORTABLE_CREATED  "meerkat-created"
 #define MK_PORTABLE_REVISION "meerkat-revision"
 #define MK_PORTABLE_ARCHIVE  "meerkat-archive"
 #define MK_PORTABLE_OLDEST   "meerkat-oldest"
+#define MK_PORTABLE_NEWEST   "meerkat-newest"
 #define MK_PORTABLE_OLDEST_OF_ALL "meerkat-oldest-of-all"
 /* On <server-data/>: "KIND" or "KIND:NAME" of the server's storage that the document has in full. It stays
  * the same when that storage gets another path, host or password. */
@@ -35,6 +37,12 @@
 /* On <server-data/>: the namespaces or names, with spaces between, of those children of <user/>,
  * <room/> and <service/> for which the source has no table. */
 #define MK_PORTABLE_LACKS "meerkat-lacks"
+/* With the value "true" on <host/>: this dynamic domain was disabled. */
+#define MK_PORTABLE_DISABLED "meerkat-disabled"
+/* The first child of <server-data/>, of MK_PORTABLE_NS_ACCOUNT. It has a <name jid='...'/> for each account
+ * and room, with the attributes above, those of census_kinds, and the times oldest, newest and
+ * oldest-file. */
+#define MK_PORTABLE_SURVEY "survey"
 /* Of <suspended>REASON</suspended> in <user/>. */
 #define MK_PORTABLE_NS_ACCOUNT "urn:meerkat:portable:account"
 

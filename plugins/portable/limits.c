@@ -18,15 +18,6 @@ struct limit {
 	uint32_t left_out;
 };
 
-int64_t import_time_of(const struct mk_elem *m)
-{
-	const struct mk_elem *stamped = mk_elem_is(m, "result", NULL) ? mk_elem_child(m, "forwarded", NULL)
-								      : m;
-	int64_t ms;
-
-	return stamped != NULL && mk_delay_find(stamped, MK_STR_NONE, &ms) == 0 ? ms : INT64_MAX;
-}
-
 static bool is_archive(const struct mk_elem *e)
 {
 	return mk_elem_is(e, "archive", NS_PIE "#mam");

@@ -7,6 +7,8 @@
 #include <meerkat/password.h>
 #include <meerkat/rights.h>
 
+#include "../lib/kept-logins/kept_logins.h"
+
 void key_digests(struct mk_str keys, struct key_digests *out)
 {
 	struct mk_scram_long k;
@@ -70,10 +72,26 @@ static int find_other_password(struct mk_store *st, struct account *a)
 	return 0;
 }
 
-/* Tokens end already now, because the repetition of an interrupted import would see no difference. */
-int import_before_password(struct mk_store *st, struct account *a)
+static bool ask_for_kept_logins(struct mk_inst *i, const void *fns, void *are_kept)
 {
-	int r = find_other_password(st, a);
+	*(bool *)are_kept = ((const struct kept_logins_svc *)fns)->are_kept(i);
+	return false;
+}
+
+/* The source's tokens have outlived the change there, as they would have here. */
+static bool keeps_logins(const struct importing *x)
+{
+	bool are_kept = false;
+
+	if (x->c->sync)
+		mk_service_each_stored(MK_STR_NONE, KEPT_LOGINS, 1, ask_for_kept_logins, &are_kept);
+	return are_kept;
+}
+
+/* Tokens end already now, because the repetition of an interrupted import would see no difference. */
+int import_before_password(struct mk_store *st, const struct importing *x, struct account *a)
+{
+	int r = keeps_logins(x) ? 0 : find_other_password(st, a);
 
 	if (r < 0 || !a->has_other_password)
 		return r;
@@ -97,6 +115,8 @@ int import_replace_password(struct mk_store *st, const struct importing *x, stru
 		return r;
 	if (is_reset(x))
 		return mk_account_reset_password(st, a->user, mk_strz(a->password));
+	if (keeps_logins(x))
+		return mk_account_replace_password(st, a->user, mk_strz(a->password));
 	r = mk_account_set_password(st, a->user, mk_strz(a->password), false);
 	return r < 0 ? r : import_after_password(st, x, a);
 }
@@ -193,6 +213,21 @@ static int end_suspension(struct storing *t, uint64_t *digest)
 	return r == -MK_ENOENT ? 0 : r;
 }
 
+/* The source has the account again. If it is suspended there, that reason replaces ours. */
+static int end_absence(struct storing *t)
+{
+	int r = t->x->c->is_trial || t->a->suspended != NULL ? 0 : -MK_EAGAIN;
+
+	for (int k = 0; import_retries(r, k); k++) {
+		r = mk_account_resume(t->st, t->a->user);
+		mk_store_job_end(t->st);
+	}
+	tally_add(&t->x->tally, "suspensions", t->x->c->is_trial ? "would be removed" : "removed",
+		r == 0 && t->a->suspended == NULL, t->a->user);
+	t->a->has_changes = true;
+	return r == -MK_ENOENT ? 0 : r;
+}
+
 /* No sync renews a suspension that was ended here. */
 static int compare_suspension(struct storing *t, const struct baseline *base)
 {
@@ -201,6 +236,8 @@ static int compare_suspension(struct storing *t, const struct baseline *base)
 	const bool is_there = a->suspended != NULL, was_there = base->is_suspended || digest[BASE] != 0;
 	const bool is_here = (digest[HERE] = suspension_here(a->user)) != 0;
 
+	if (digest[HERE] == reason_digest(IMPORT_GONE_SUSPENSION) && !a->must_exist && t->x->c->sync)
+		return end_absence(t);
 	if (is_here && !is_there && digest[OTHER] != 0)
 		return 0;
 	if (!t->x->c->sync) {

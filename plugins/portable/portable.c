@@ -27,6 +27,8 @@ struct moving {
 #define MARKS_ARG { "marks", MK_ARG_FLAG, true, \
 	"only for 'meerkatctl import': tell its converter how much of each archive is here" }
 
+#define ACCEPT_WORDS "other-source, older-source, removals, expiry, and either same-holders or new-holders"
+
 /* input: the file that is read, or -1. */
 static struct moving moving_begin(struct mk_cmd *c, int input)
 {
@@ -70,7 +72,8 @@ static void add_row(void *arg, const char *what, uint64_t n, const char *result,
 	mk_cmd_int(m->c, "count", (int64_t)n);
 	mk_cmd_str(m->c, "result", result);
 	mk_cmd_str(m->c, "example", example);
-	if (strcmp(what, "accounts") == 0 && strncmp(result, "left ", 5) != 0)
+	if (strcmp(what, "accounts") == 0 && strncmp(result, "left ", 5) != 0 &&
+	    strstr(result, "suspended") == NULL)
 		m->accounts += n;
 	/* Usually it is the administrator, who has used the invitation of `setup`. */
 	if (strcmp(what, "accounts") == 0 && strcmp(result, NOT_IMPORTED) == 0)
@@ -143,8 +146,30 @@ static const struct mk_arg args_import[] = {
 		"disable the domains, that the source no longer has, unless they were used here" },
 	{ "senders", MK_ARG_FLAG, true, "only add the sender to archived messages that lack one here" },
 	PROGRESS_ARG, SOURCE_ARG, MARKS_ARG,
+	{ "accept", MK_ARG_TEXT, true,
+		"go on despite these doubts, with commas between them: " ACCEPT_WORDS },
 	{ 0 }
 };
+
+/* False if a word is unknown. */
+static bool parse_accepts(const char *list, unsigned *out)
+{
+	static const char *const words[] = { "other-source", "older-source", "removals", "expiry",
+		"same-holders", "new-holders", NULL };
+
+	for (const char *p = list; p != NULL && *p != '\0'; p += strspn(p, ", ")) {
+		const struct mk_str word = { p, strcspn(p, ", ") };
+		unsigned k = 0;
+
+		while (words[k] != NULL && !mk_str_eqz(word, words[k]))
+			k++;
+		if (words[k] == NULL)
+			return false;
+		*out |= 1u << k;
+		p += word.n;
+	}
+	return !(*out & ACCEPT_SAME_HOLDERS) || !(*out & ACCEPT_NEW_HOLDERS);
+}
 
 static int run_import(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 {
@@ -159,6 +184,8 @@ static int run_import(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 		return fd;
 	conf.source = mk_cmd_arg(c, "source");
 	conf.sends_marks = mk_cmd_flag(c, "marks");
+	if (!parse_accepts(mk_cmd_arg(c, "accept"), &conf.accepts))
+		return mk_cmd_fail(c, -MK_EINVAL, "--accept takes " ACCEPT_WORDS);
 	if (conf.senders && (conf.sync || conf.update))
 		return mk_cmd_fail(c, -MK_EINVAL, "give --senders without --sync and --update");
 	if ((conf.closes_gone = mk_cmd_flag(c, "close-gone")) && !conf.sync)

@@ -20,6 +20,10 @@ extern const struct mk_command csv_command, csv_text_command;
 typedef void portable_row_fn(void *arg, const char *what, uint64_t n, const char *result,
 	const char *example);
 
+/* The doubts that the operator has settled with --accept. */
+enum { ACCEPT_OTHER_SOURCE = 1, ACCEPT_OLDER_SOURCE = 2, ACCEPT_REMOVALS = 4, ACCEPT_EXPIRY = 8,
+	ACCEPT_SAME_HOLDERS = 16, ACCEPT_NEW_HOLDERS = 32 };
+
 struct portable_conf {
 	struct mk_inst *inst;          /* its data is the pool that imports     */
 	struct mk_cmd *cmd;
@@ -31,6 +35,7 @@ struct portable_conf {
 	bool sends_marks;              /* the file is a socket to meerkat-convert (marks.c) */
 	bool closes_gone;              /* with sync: what the source no longer has is closed */
 	bool senders;                  /* only mk_portable_svc.add_senders is called */
+	unsigned accepts;              /* ACCEPT_OTHER_SOURCE and the others    */
 	const char *source;            /* replaces the NAME of MK_PORTABLE_SOURCE; or NULL */
 	/* Not NULL: nothing is stored, and each difference between the document and what is here is told.
 	 * item may be NULL. From any thread, one call at a time. */
@@ -50,7 +55,8 @@ int portable_export(struct mk_store *st, int fd, const struct portable_conf *c, 
 /*
  * Reads accounts from fd, which may be a pipe. An account appears when all that it had is stored.
  * So an interrupted import can be repeated: existing accounts are skipped. -MK_EINVAL: the document
- * is malformed or truncated; the accounts before that point were imported. Other errors as above.
+ * is malformed or truncated; the accounts before that point were imported. -MK_EPERM: check.c has refused
+ * the source. Other errors as above.
  */
 int portable_import(struct mk_store *st, int fd, const struct portable_conf *c, struct mk_buf *error);
 

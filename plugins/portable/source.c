@@ -5,6 +5,8 @@
 
 #include <meerkat/hash.h>
 
+#define UNNAMED "file"
+
 void source_read(struct importing *x, const struct mk_elem *root)
 {
 	const char *text = mk_elem_attr(root, MK_PORTABLE_SOURCE),
@@ -12,13 +14,21 @@ void source_read(struct importing *x, const struct mk_elem *root)
 
 	x->has_named_source = text != NULL;
 	x->lacks = lacks != NULL ? mk_strdup(lacks) : NULL;
+	if (mk_parse_int(mk_strz(mk_elem_attr(root, MK_PORTABLE_OLDEST_OF_ALL)), 0, INT64_MAX,
+		    &x->oldest_of_all_ms) < 0)
+		x->oldest_of_all_ms = -1;
 	if (text == NULL)
-		text = "file";
+		text = UNNAMED;
 	const size_t n = strcspn(text, ":");
 	const char *name = x->c->source != NULL ? x->c->source : text + n + (text[n] != '\0');
 
 	x->source.kind = mk_fnv64(MK_FNV64_INIT, (struct mk_str){ text, n });
 	x->source.id = mk_fnv64(mk_fnv64_step(x->source.kind, ':'), mk_strz(name));
+}
+
+bool source_is_named(const struct source *s)
+{
+	return s->id != 0 && s->kind != mk_fnv64(MK_FNV64_INIT, mk_strz(UNNAMED));
 }
 
 bool source_lacks(const struct importing *x, const char *word)

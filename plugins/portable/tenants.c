@@ -139,6 +139,36 @@ static int disable(struct importing *x, const struct mk_jid *domain)
 	return 0;
 }
 
+/* Whether the configuration does not name it. Others can't be disabled. */
+static bool is_dynamic(const struct mk_jid *domain)
+{
+	struct mk_arena *a = mk_arena_new();
+	struct mk_domain_info *all;
+	bool is = false;
+
+	for (uint32_t n = mk_domains_list(a, &all); n > 0 && !is; n--)
+		is = mk_streq(all[n - 1].name, mk_jid_full(domain));
+	mk_arena_free(&a);
+	return is;
+}
+
+int tenant_read_disabled(struct importing *x, const struct mk_jid *domain)
+{
+	if (x->c->senders || domains_get(&x->disabled, mk_jid_domain(domain)) != NULL ||
+		(x->c->only != NULL && !mk_str_eq(mk_jid_domain(x->c->only), mk_jid_domain(domain))))
+		return 0;
+	if (!is_dynamic(domain)) {
+		tally_add(&x->tally, "domains", "left enabled: they were disabled, but are static here",
+			mk_domain_type(domain) != NULL, domain);
+		return 0;
+	}
+	const int r = disable(x, domain);
+
+	if (r < 0 && x->error->n == 0)
+		explain(x->error, "storage does not answer");
+	return r;
+}
+
 /* Whether the domain exists afterwards. */
 static bool add(struct importing *x, struct mk_arena *a, const struct mk_jid *domain, const char *type)
 {

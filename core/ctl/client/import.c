@@ -116,6 +116,13 @@ static bool take_flag(const char *flag, char **words, int *n)
 	return false;
 }
 
+static bool has_flag(const char *flag, char **words, int n)
+{
+	while (n > 0 && strcmp(words[n - 1], flag) != 0)
+		n--;
+	return n > 0;
+}
+
 static bool is_sql_server(const char *path)
 {
 	return strstr(path, "://") != NULL && (strncmp(path, "postgres", 8) == 0 ||
@@ -142,7 +149,7 @@ pid_t import_begin(char **words, int *n)
 	bool is_verify = *n > 2 && strcmp(words[1], "verify") == 0;
 	bool is_quick = is_verify && take_flag("--quick", words, n);
 	bool is_full = !is_verify && take_flag("--full", words, n);
-	char *convert[12] = { NULL }, path[4160], number[16];
+	char *convert[16] = { NULL }, path[4160], number[16];
 	int at = is_verify ? 2 : 1, fds[2];
 	pid_t pid;
 
@@ -150,7 +157,8 @@ pid_t import_begin(char **words, int *n)
 	if (*n <= at || words[at][0] == '\0' || strncmp(words[at], "--", 2) == 0 ||
 	    (*n == 2 && strcmp(words[1], "verify") == 0)) {
 		fputs("usage: meerkatctl import PATH [ADDRESS] [--sync [--full] | --update | --senders]\n"
-		      "                         [--dry-run] [--uploads DIR] [--groups FILE]\n"
+		      "                         [--dry-run] [--accept DOUBTS] [--uploads DIR] "
+		      "[--groups FILE]\n"
 		      "With --sync, --close-gone closes the accounts, rooms and domains that are gone.\n"
 		      "PATH is Prosody's data folder, what another server has exported, or the database\n"
 		      "of an ejabberd or a MongooseIM: postgresql://..., mysql://..., cassandra://...,\n"
@@ -180,6 +188,10 @@ pid_t import_begin(char **words, int *n)
 	if (uses_marks) {
 		convert[k++] = (char *)"--marks";
 		convert[k++] = (char *)(is_quick ? "quick" : is_full ? "full" : "sync");
+	}
+	if (!is_verify && !has_flag("--update", words, *n) && !has_flag("--senders", words, *n)) {
+		convert[k++] = (char *)"--survey";
+		convert[k++] = (char *)(has_flag("--sync", words, *n) ? "sync" : "import");
 	}
 	if ((estimate = memfd_create("estimate", 0)) >= 0) {
 		snprintf(number, sizeof number, "%d", estimate);

@@ -35,6 +35,9 @@ MK_API int mk_account_add_many(struct mk_store *st, struct mk_source_account *ac
 /* After keys were replaced by those of another password: ends the sessions and what
  * mk_account_set_password ends, or with is_reset what mk_account_reset_password does. */
 MK_API int mk_account_keys_changed(struct mk_store *st, const struct mk_jid *user, bool is_reset);
+/* As mk_account_set_password for an account that exists, but its sessions and tokens stay. */
+MK_API int mk_account_replace_password(struct mk_store *st, const struct mk_jid *user,
+	struct mk_str password);
 
 /*
  * For a credential source that creates an account by itself: it calls the first before it stores

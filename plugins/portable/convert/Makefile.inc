@@ -22,7 +22,8 @@ meerkat_convert_SOURCES += plugins/portable/convert/archives.c plugins/portable/
 	plugins/portable/convert/marks.c plugins/portable/convert/marks.h \
 	plugins/portable/convert/progress.c plugins/portable/convert/progress.h
 meerkat_convert_SOURCES += plugins/portable/convert/riak.c $(riak_client)
-meerkat_convert_SOURCES += plugins/portable/convert/holders.c
+meerkat_convert_SOURCES += plugins/portable/convert/holders.c plugins/portable/convert/survey.c \
+	plugins/portable/convert/survey.h
 # The readers of remote databases share their protocol code with the backends in storage/.
 meerkat_convert_CPPFLAGS = $(CORE_CPPFLAGS) -I$(srcdir)
 meerkat_convert_CFLAGS = $(CORE_CFLAGS) $(ARCHIVE_CFLAGS) $(SQLITE_CFLAGS) $(ZLIB_CFLAGS)
@@ -61,7 +62,7 @@ meerkat_convert_SOURCES += plugins/portable/convert/app_state.c
 # What out.c needs.
 convert_output = $(portable_handle) plugins/portable/convert/out.c plugins/portable/convert/order.c \
 	plugins/portable/convert/uploads.c plugins/portable/convert/groups.c plugins/portable/convert/marks.c \
-	plugins/portable/convert/progress.c
+	plugins/portable/convert/progress.c plugins/portable/convert/survey.c
 
 EXTRA_DIST += plugins/portable/convert/term_fuzz.seeds
 fuzz_programs += plugins/portable/convert/term_fuzz

@@ -154,6 +154,8 @@ static bool needs(const struct archive_table *t, const struct archive *a, enum n
 	const bool is_valid = a->mark != NULL && a->mark->is_valid;
 	bool is = has_new_rows(a);
 
+	if (t->has_signs)
+		return false;
 	if (need == ALL_ROWS)
 		is = !is_valid;
 	else if (need == NEW_ROWS)

@@ -23,11 +23,14 @@
 void out_begin(void);
 /* Before all other output: MK_PORTABLE_SOURCE and MK_PORTABLE_LACKS. Both may be NULL. */
 void out_source(const char *source, const char *lacks);
+/* Before out_source: MK_PORTABLE_OLDEST_OF_ALL. */
+void out_oldest(int64_t wall_ms);
 /* For a source whose accounts come in any order: they are sorted, 60 MB at a time (order.h). */
 void out_sort(void);
 void out_end(void);
 /* Accounts that follow are of this domain. */
 void out_host(const char *jid);
+void out_disabled_host(const char *jid);
 /* An account; its parts follow until out_user_end. */
 void out_user(const struct mk_elem *tag);
 void out_user_end(void);
@@ -276,6 +279,8 @@ extern struct rows holders_of_accounts, holders_of_rooms;
 /* Sets those attributes on the tag of an account or a room. */
 void set_holder(struct mk_elem *tag, struct rows *r, const char *host, const char *name);
 void holders_end(void);
+/* The time of a message with this key. */
+int64_t archive_key_ms(int64_t key);
 
 /* ---- nodes.c -------------------------------------------------------------------------------------- */
 

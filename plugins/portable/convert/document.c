@@ -192,7 +192,10 @@ static void convert_element(struct file *f, struct mk_elem *e)
 		if (mk_streq(mk_elem_name(e), "host")) {
 			if (mk_elem_attr(e, "jid") == NULL)
 				fail("%s: a <host/> does not tell its domain", f->path);
-			out_host(mk_elem_attr(e, "jid"));
+			if (mk_streq(mk_elem_attr(e, MK_PORTABLE_DISABLED), "true"))
+				out_disabled_host(mk_elem_attr(e, "jid"));
+			else
+				out_host(mk_elem_attr(e, "jid"));
 		} else {
 			out_source(mk_elem_attr(e, MK_PORTABLE_SOURCE), mk_elem_attr(e, MK_PORTABLE_LACKS));
 		}

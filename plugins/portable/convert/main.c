@@ -11,6 +11,7 @@
 #include "groups.h"
 #include "marks.h"
 #include "progress.h"
+#include "survey.h"
 #include "base/ban.h"
 
 static const char usage[] =
@@ -56,6 +57,11 @@ static void use_marks(const char *how)
 	marks_use = mk_streq(how, "quick") ? MARKS_QUICK : mk_streq(how, "full") ? MARKS_FULL : MARKS_SYNC;
 }
 
+static void use_survey(const char *how)
+{
+	survey_use = mk_streq(how, "sync") ? SURVEY_SYNC : SURVEY_IMPORT;
+}
+
 int main(int argc, char **argv)
 {
 	struct stat st = { 0 };
@@ -66,6 +72,7 @@ int main(int argc, char **argv)
 		fail("--groups needs a file");
 	/* Only `meerkatctl import` gives these. */
 	if (!take_option(&argc, argv, "--marks", use_marks) ||
+	    !take_option(&argc, argv, "--survey", use_survey) ||
 	    !take_option(&argc, argv, "--progress-fd", progress_to))
 		fail("%s needs a value", argv[argc - 1]);
 	if (argc < 2 || argc > 3 || strcmp(argv[1], "--help") == 0 || strcmp(argv[1], "-h") == 0) {
@@ -90,6 +97,9 @@ int main(int argc, char **argv)
 	}
 	if (strcmp(argv[1], "-") != 0 && stat(argv[1], &st) < 0)
 		fail("%s: %s", argv[1], strerror(errno));
+	/* A pipe can be read only once. */
+	if (S_ISREG(st.st_mode) || S_ISDIR(st.st_mode))
+		survey_begin();
 	if ((S_ISREG(st.st_mode) || S_ISDIR(st.st_mode)) && convert_sql_file(argv[1], argv[2])) {
 		out_end();
 		return 0;

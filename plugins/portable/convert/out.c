@@ -15,6 +15,7 @@
 #include "marks.h"
 #include "order.h"
 #include "progress.h"
+#include "survey.h"
 #include "base/ban.h"
 
 #define OUT_BYTES  (64u << 10)
@@ -26,6 +27,7 @@ static char *host;                     /* whose start tag is written            
 static const char *account;            /* that is open; NULL also for a room    */
 static size_t account_begin = UNSORTED;        /* in text                       */
 static size_t root_end;                /* in text, until more is written        */
+static size_t root_size;               /* until it is written                   */
 static bool sorts;
 
 static void write_bytes(const char *p, size_t n)
@@ -38,9 +40,23 @@ static void write_bytes(const char *p, size_t n)
 	exit(1);
 }
 
+static void write_text(const char *p, size_t n)
+{
+	if (survey_is_running())
+		return;
+	if (root_size != 0 && n >= root_size) {
+		write_bytes(p, root_size);
+		survey_write(write_bytes);
+		p += root_size;
+		n -= root_size;
+		root_size = 0;
+	}
+	write_bytes(p, n);
+}
+
 static void write_all(void)
 {
-	order_write((struct mk_str){ text.p, text.n }, write_bytes);
+	order_write((struct mk_str){ text.p, text.n }, write_text);
 	account_begin = UNSORTED;
 	text.n = root_end = 0;
 }
@@ -81,7 +97,7 @@ struct mk_portable *out = &portable;
 void out_begin(void)
 {
 	MK_BUF_LIT(&text, "<?xml version='1.0' encoding='UTF-8'?>\n<server-data xmlns='" NS_PIE "'>\n");
-	root_end = text.n;
+	root_size = root_end = text.n;
 }
 
 static void add_to_root(const char *name, const char *value)
@@ -92,6 +108,16 @@ static void add_to_root(const char *name, const char *value)
 	mk_buf_printf(&text, " %s='", name);
 	mk_escape_attr(&text, value, strlen(value));
 	MK_BUF_LIT(&text, "'>\n");
+	root_size = text.n;
+}
+
+void out_oldest(int64_t wall_ms)
+{
+	char number[24];
+
+	snprintf(number, sizeof number, "%lld", (long long)wall_ms);
+	add_to_root(MK_PORTABLE_OLDEST_OF_ALL, number);
+	root_end = text.n;
 }
 
 void out_source(const char *source, const char *lacks)
@@ -111,15 +137,24 @@ static void host_end(void)
 	host = NULL;
 }
 
-void out_host(const char *jid)
+static void host_begin(const char *jid, const char *attributes)
 {
-	if (mk_streq(host, jid))
-		return;
 	host_end();
 	host = mk_strdup(jid);
 	MK_BUF_LIT(&text, "<host jid='");
 	mk_escape_attr(&text, jid, strlen(jid));
-	MK_BUF_LIT(&text, "'>\n");
+	mk_buf_printf(&text, "'%s>\n", attributes);
+}
+
+void out_host(const char *jid)
+{
+	if (!mk_streq(host, jid))
+		host_begin(jid, "");
+}
+
+void out_disabled_host(const char *jid)
+{
+	host_begin(jid, " " MK_PORTABLE_DISABLED "='true'");
 }
 
 void out_user(const struct mk_elem *tag)
@@ -132,6 +167,8 @@ void out_user(const struct mk_elem *tag)
 		? mk_arena_strdup(portable.arena, mk_elem_attr(tag, "name")) : NULL;
 	account_begin = sorts && account != NULL && mk_elem_attr(tag, MK_PORTABLE_EXISTING) == NULL ? text.n
 		: UNSORTED;
+	if (survey_is_running())
+		survey_open(tag, host);
 	mk_portable_open(&portable, tag);
 }
 
@@ -143,6 +180,8 @@ void out_user_end(void)
 		progress_done(PROGRESS_ACCOUNT, 1);
 	}
 	marks_put();
+	if (survey_is_running())
+		survey_close();
 	mk_portable_close(&portable);
 	MK_BUF_LIT(&text, "\n");
 	if (account_begin != UNSORTED)
@@ -240,6 +279,8 @@ void out_end(void)
 {
 	uploads_end();
 	groups_end();
+	if (survey_is_running())
+		survey_end();
 	host_end();
 	MK_BUF_LIT(&text, "</server-data>\n");
 	write_all();

@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "base/file.h"
+#include "survey.h"
 #include "base/ban.h"
 
 #define PASSWORD_VARIABLE "MEERKAT_IMPORT_PASSWORD"
@@ -195,6 +196,7 @@ bool convert_remote(const char *url)
 	struct mk_arena *a = mk_arena_new();
 
 	parse(a, reader, mk_arena_strdup(a, url + n + 3), &r);
+	survey_begin();
 	out_source(reader->scheme, NULL);
 	sorted_begin();
 	tables.is_mongooseim = true;

@@ -15,6 +15,7 @@
 #include "marks.h"
 #include "progress.h"
 #include "sqlite.h"
+#include "survey.h"
 #include "base/ban.h"
 
 /* The differences between the SQL dialects, as format strings that take an expression. */
@@ -62,12 +63,13 @@ static const struct dialect sqlite = {
 };
 
 static const struct dialect *sql;
-static const char *database[24];       /* the program and its arguments, before the query */
+static const char *database[32];       /* the program and its arguments, before the query */
 static unsigned words;
 static struct mk_arena *forever;
 static const char *columns;            /* "TABLE.COLUMN" in lines; also with ":bytea" */
 static const char *server;             /* the column with the domain, or NULL   */
 static const char *host_of_x;          /* the domain of table x in a query      */
+static const char *snapshot;           /* of PostgreSQL, in which queries read; or NULL */
 static struct mk_buf asked;            /* the queries for rows so far, a blank behind each */
 static struct mk_buf passed_over;      /* queries that count the rows which those do not give */
 
@@ -98,7 +100,8 @@ static void use_mysql(const char *uri)
 {
 	/* mysql://USER[:PASSWORD]@HOST[:PORT]/DATABASE[?socket=PATH] */
 	char *rest = mk_arena_strdup(forever, strstr(uri, "://") + 3), *path = strchr(rest, '/'), *at, *more;
-	const char *options = "SET SESSION net_write_timeout = 31536000, group_concat_max_len = 16777216";
+	const char *options = "SET SESSION net_write_timeout = 31536000, group_concat_max_len = 16777216"
+		" /*M!100101 , max_statement_time = 0 */ /*!50708 , max_execution_time = 0 */";
 
 	if (path == NULL || path[1] == '\0' || path[1] == '?')
 		fail("%s names no database: mysql://USER@HOST/DATABASE", uri);
@@ -144,22 +147,52 @@ static void use_pgsql(const char *uri)
 {
 	sql = &pgsql;
 	setenv("PGCLIENTENCODING", "UTF8", 1);
-	for (const char *const *w = (const char *const []){ "psql", "-X", "-q", "-v", "ON_ERROR_STOP=1", "-d",
-		uri, "-c", NULL }; *w != NULL; w++)
+	for (const char *const *w = (const char *const []){ "psql", "-X", "-qAt", "-v", "ON_ERROR_STOP=1",
+		"-d", uri, "-c", NULL }; *w != NULL; w++)
 		database[words++] = *w;
 }
 
 /* ---- tables ----------------------------------------------------------------------------------- */
 
+/* A table may wait for hours until it is its turn, so the limits of the site's application are lifted. That
+ * holds for this transaction only, because a pool may give the connection to others. It prints nothing. */
+static const char *begin_pgsql(bool by_index)
+{
+	return mk_arena_printf(forever, "BEGIN ISOLATION LEVEL REPEATABLE READ; %s"
+		"SELECT 1 WHERE (SELECT count(set_config(name, '0', true)) FROM pg_settings WHERE name IN "
+		"('statement_timeout', 'lock_timeout', 'idle_in_transaction_session_timeout', "
+		"'transaction_timeout'%s)) < 0;", snapshot != NULL ? as("SET TRANSACTION SNAPSHOT '%s'; ",
+		snapshot) : "", by_index ? ", 'enable_seqscan', 'jit'" : "");
+}
+
 static void query(struct rows *r, const char *select)
 {
+	const char **word = database + words;
+
 	if (sql == &sqlite) {
 		sqlite_query(r, select);
 		return;
 	}
-	database[words] = sql == &pgsql ? mk_arena_printf(forever, "COPY (%s) TO STDOUT", select) : select;
-	database[words + 1] = NULL;
+	if (sql == &pgsql) {
+		*word++ = begin_pgsql(false);
+		*word++ = "-c";
+		*word++ = mk_arena_printf(forever, "COPY (%s) TO STDOUT", select);
+		*word++ = "-c";
+	}
+	*word++ = sql == &pgsql ? "COMMIT" : select;
+	*word = NULL;
 	rows_run(r, database, "the database can't be read", NULL);
+}
+
+/* Returns the input of the database's client. */
+static FILE *run_script(struct rows *r)
+{
+	const char *argv[sizeof database / sizeof *database] = { NULL };
+	FILE *to;
+
+	memcpy(argv, database, (words - 1) * sizeof *argv);
+	rows_run(r, argv, "the database can't be read", &to);
+	return to;
 }
 
 bool sql_is_pgsql(void) { return sql == &pgsql; }
@@ -187,15 +220,10 @@ const char *sql_text(struct mk_arena *a, const char *text)
 /* PostgreSQL overestimates how many rows are new. It would read the whole table, or compile the query. */
 void sql_query_by_index(struct rows *r, const char *select)
 {
-	const char *argv[sizeof database / sizeof *database] = { NULL };
-	FILE *to;
+	FILE *to = run_script(r);
 
-	memcpy(argv, database, (words - 1) * sizeof *argv);
-	rows_run(r, argv, "the database can't be read", &to);
 	if (sql == &pgsql)
-		fprintf(to, "BEGIN;\nSELECT set_config(name, 'off', true) FROM pg_settings "
-			"WHERE name IN ('enable_seqscan', 'jit') \\g /dev/null\n"
-			"COPY (%s) TO STDOUT;\nCOMMIT;\n", select);
+		fprintf(to, "%s\nCOPY (%s) TO STDOUT;\nCOMMIT;\n", begin_pgsql(true), select);
 	else
 		fprintf(to, "%s;\n", select);
 	if (fclose(to) != 0)
@@ -305,6 +333,37 @@ static void look(void)
 	}
 	columns = mk_arena_strdup(forever, mk_buf_z(&all));
 	mk_buf_free(&all);
+}
+
+/* ---- one snapshot for a sync's survey and its tables ---------------------------------------------- */
+
+static struct rows exporter;
+static FILE *to_exporter;
+
+/* Others that speak PostgreSQL's protocol can't share one. */
+static void snapshot_begin(void)
+{
+	if (sql != &pgsql || survey_use != SURVEY_SYNC ||
+	    strncmp(value_of("version()"), "PostgreSQL", 10) != 0)
+		return;
+	to_exporter = run_script(&exporter);
+	fprintf(to_exporter, "%s\nSELECT pg_export_snapshot() AS exported;\n", begin_pgsql(false));
+	fflush(to_exporter);
+	rows_next(&exporter);
+	if (!exporter.is_over)
+		snapshot = mk_arena_strdup(forever, exporter.col[0]);
+}
+
+/* The queries that have begun keep it. */
+static void snapshot_end(void)
+{
+	if (to_exporter == NULL || survey_is_running())
+		return;
+	fclose(to_exporter);
+	to_exporter = NULL;
+	snapshot = NULL;
+	while (!exporter.is_over)
+		rows_next(&exporter);
 }
 
 /* An address, of columns of which the first and the last may be empty. */
@@ -426,12 +485,27 @@ static void open_mongooseim_nodes(bool is_service)
 
 /* ---- archives --------------------------------------------------------------------------------- */
 
+static bool has_rows(const char *table, const char *column)
+{
+	return has(mk_arena_printf(forever, "%s.%s", table, column)) && !is_empty(table);
+}
+
+/* Whether the document tells when these archives begin and end. That needs their owners' table. */
+static bool has_signs(const struct rows *r)
+{
+	if (r == &tables.archive)
+		return tables.is_mongooseim || has_rows("users", "username");
+	return has_rows("muc_room", "created_at") || has_rows("muc_rooms", "id") ||
+		has_rows("muc_light_rooms", "id");
+}
+
 /* on: how a row finds its owner in mam_server_user, or NULL. */
 static void open_archive(struct rows *r, struct archive_table t, const char *on)
 {
 	const char *from = mk_arena_printf(forever, "%s x", t.table);
 
-	if (marks_exist()) {
+	t.has_signs = survey_is_running() && sql != &sqlite && has_signs(r);
+	if (marks_exist() || t.has_signs) {
 		mk_buf_printf(&asked, "FROM %s JOIN mam_server_user ", from);
 		t.join = on != NULL ? as("JOIN mam_server_user u ON %s", on) : NULL;
 		archives_open(r, &t);
@@ -702,26 +776,21 @@ static void open_signs(struct rows *r, struct mk_buf *all)
 	mk_buf_free(all);
 }
 
-/* add_sign for MK_PORTABLE_OLDEST. Lowers *of_all, where 0 stands for none, to the lowest of those keys. */
-static void add_oldest(struct mk_buf *all, const char *column, const char *owner, const char *key,
+/* add_sign for MK_PORTABLE_OLDEST and NEWEST. keys: selects those of an archive in their order. Lowers
+ * *of_all, where 0 stands for none, to the lowest key. */
+static void add_ends(struct mk_buf *all, const char *column, const char *owner, const char *keys,
 	const char *table, long long *of_all)
 {
 	if (!has(column))
 		return;
+	const char *key = as("(%s LIMIT 1)", keys);
 	const char *select = mk_arena_printf(forever, "coalesce(min(%s), 0) FROM %s x", key, table);
 	const long long lowest = strtoll(value_of(select), NULL, 10);
 
 	if (lowest != 0 && (*of_all == 0 || lowest < *of_all))
 		*of_all = lowest;
 	add_sign(all, column, owner, MK_PORTABLE_OLDEST, as("coalesce(%s, 0)", key), table);
-}
-
-static void add_revision(struct mk_buf *all, const char *column, const char *owner, const char *value,
-	const char *table, long long oldest_of_all)
-{
-	add_sign(all, column, owner, MK_PORTABLE_REVISION, value, table);
-	add_sign(all, column, owner, MK_PORTABLE_OLDEST_OF_ALL,
-		mk_arena_printf(forever, "%lld", oldest_of_all), table);
+	add_sign(all, column, owner, MK_PORTABLE_NEWEST, as("coalesce((%s DESC LIMIT 1), 0)", keys), table);
 }
 
 /* Both servers write a room's row anew when the room changes, and ejabberd an account's when its password
@@ -730,31 +799,33 @@ static void open_holders(void)
 {
 	const char *user = as("%s h, x.username u", host_of_x), *box = "x.server h, x.user_name u";
 	const char *room = "x.host h, x.name u", *created = as(sql->instant, "x.created_at");
-	const char *oldest = mk_arena_printf(forever, "(SELECT m.timestamp FROM archive m "
-		"WHERE m.username = %%s%s ORDER BY m.timestamp LIMIT 1)", same_server("m"));
+	const char *keys = mk_arena_printf(forever, "SELECT m.timestamp FROM archive m "
+		"WHERE m.username = %%s%s ORDER BY m.timestamp", same_server("m"));
 	struct mk_buf accounts = { 0 }, rooms = { 0 };
 	long long of_all = 0;
 
-	add_oldest(&accounts, "archive.username", user, as(oldest, "x.username"), "users", &of_all);
+	add_ends(&accounts, "archive.username", user, as(keys, "x.username"), "users", &of_all);
 	if (has("archive.username"))
-		add_oldest(&rooms, "muc_room.created_at", room, as(oldest, "concat(x.name, '@', x.host)"),
+		add_ends(&rooms, "muc_room.created_at", room, as(keys, "concat(x.name, '@', x.host)"),
 			"muc_room", &of_all);
-	add_oldest(&accounts, "mam_message.user_id", box,
-		"(SELECT m.id FROM mam_message m WHERE m.user_id = x.id ORDER BY m.id LIMIT 1)",
+	add_ends(&accounts, "mam_message.user_id", box,
+		"SELECT m.id FROM mam_message m WHERE m.user_id = x.id ORDER BY m.id",
 		"mam_server_user", &of_all);
-	add_oldest(&rooms, "mam_muc_message.room_id", box,
-		"(SELECT m.id FROM mam_muc_message m WHERE m.room_id = x.id ORDER BY m.id LIMIT 1)",
+	add_ends(&rooms, "mam_muc_message.room_id", box,
+		"SELECT m.id FROM mam_muc_message m WHERE m.room_id = x.id ORDER BY m.id",
 		"mam_server_user", &of_all);
+	out_oldest(archive_key_ms(of_all));
 	if (tables.is_mongooseim)
 		add_sign(&accounts, "users.created_at", user, MK_PORTABLE_CREATED, created, "users");
 	else
-		add_revision(&accounts, "users.created_at", user, created, "users", of_all);
+		add_sign(&accounts, "users.created_at", user, MK_PORTABLE_REVISION, created, "users");
 	add_sign(&accounts, "mam_server_user.id", box, MK_PORTABLE_ARCHIVE, "x.id", "mam_server_user");
 	open_signs(&holders_of_accounts, &accounts);
 	add_sign(&rooms, "muc_light_rooms.id", "x.lserver h, x.luser u", MK_PORTABLE_CREATED, "x.id",
 		"muc_light_rooms");
-	add_revision(&rooms, "muc_rooms.id", "x.muc_host h, x.room_name u", "x.id", "muc_rooms", of_all);
-	add_revision(&rooms, "muc_room.created_at", room, created, "muc_room", of_all);
+	add_sign(&rooms, "muc_rooms.id", "x.muc_host h, x.room_name u", MK_PORTABLE_REVISION, "x.id",
+		"muc_rooms");
+	add_sign(&rooms, "muc_room.created_at", room, MK_PORTABLE_REVISION, created, "muc_room");
 	add_sign(&rooms, "mam_server_user.id", box, MK_PORTABLE_ARCHIVE, "x.id", "mam_server_user");
 	open_signs(&holders_of_rooms, &rooms);
 }
@@ -844,10 +915,12 @@ static const char *source_name(void)
 
 static void convert_database(const char *domain)
 {
+	snapshot_begin();
 	look();
 	const char *source = source_name();
 
 	marks_begin(source);
+	survey_begin();
 	if (strcasestr(columns, "\nofUser.username\n") != NULL) {
 		out_source("openfire", NULL);
 		if (sql != &sqlite)
@@ -886,6 +959,7 @@ static void convert_database(const char *domain)
 		open_mongooseim_archives(domain);
 	else
 		open_ejabberd_archives(domain);
+	snapshot_end();
 	tables_convert();
 	archives_end();
 }
@@ -893,7 +967,9 @@ static void convert_database(const char *domain)
 static void convert(const char *domain)
 {
 	convert_database(domain);
-	tell_unread();
+	snapshot_end();
+	if (!survey_is_running())
+		tell_unread();
 	marks_end();
 	sqlite_end();
 	mk_arena_free(&forever);

@@ -17,6 +17,7 @@
 #include <unistd.h>
 
 #include "../../lib/text/encode.h"
+#include "survey.h"
 #include "base/ban.h"
 
 #define NS_FILES    "urn:meerkat:portable:upload"
@@ -71,6 +72,8 @@ void uploads_put(const char *file, const char *path, const char *type)
 		out_left("uploaded files that are empty");
 	else if (!mk_utf8_valid(path, strlen(path)))
 		out_left("uploaded files whose names are no UTF-8");
+	else if (survey_is_running())
+		survey_note_file(st.st_mtime * INT64_C(1000));
 	else
 		put_chunks(fd, file, st.st_size, path, type);
 	if (fd >= 0)

@@ -189,7 +189,7 @@ def test_what_an_export_leaves_out_is_named(sites, connect):
     assert sorted(what for what, result in rows(json.loads(made.stdout)["rows"])
                   if result != "written") == ["disabled domains", "rooms", "uploaded files"]
     made = s.ctl("account", "export", s.path("off.xml"), "off.test", check=False)
-    assert made.returncode == 1 and "Disable them again" in made.stdout
+    assert made.returncode == 1 and "disable them on both servers" in made.stdout
     new = sites.start()
     new.ctl("account", "import", s.path("all.xml.incomplete"), DOMAIN)
     connect(anna.account, server=new)

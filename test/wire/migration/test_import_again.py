@@ -221,7 +221,8 @@ def test_an_import_counts_the_messages_that_retention_will_delete(make_server, t
         report = rows(t.ctl_json("import", tmp_path / "a.xml", *words))
         return {what: n for (what, how), n in report.items() if "retention" in how}
 
-    assert not_kept("--dry-run") == not_kept() == {"archived messages": 1, "waiting messages": 2}
+    assert not_kept("--dry-run") == not_kept("--accept", "expiry") == {
+        "archived messages": 1, "waiting messages": 2}
     t.ctl("retention", "apply")
     until(lambda: "offline_message" not in tables_of(t, "eve@" + DOMAIN))
     t.config["host_types"]["people"]["plugins"]["mam"]["retention"] = "0"

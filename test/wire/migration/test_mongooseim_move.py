@@ -15,7 +15,7 @@ from support import auth_token
 from support.convert import GARDEN, MONGOOSEIM, TIME, keys, packet
 from support.mam import query, rsm
 from support.mongooseim.servers import CLOSED, DOMAIN, PROVISION_KEY, TENANT, TOKEN_KEY, Converted
-from support.portable import rows, users
+from support.portable import rows, scram, users
 
 database = support.convert.database            # a fixture
 JULIET, ROMEO = (Account(name, DOMAIN, "secret") for name in ("juliet", "romeo"))
@@ -219,3 +219,16 @@ def test_a_back_end_sets_a_new_password(site, login, connect, keeps):
     phone = login(Account("juliet", DOMAIN, "the next one"))
     site.server.ctl("account", "password", JULIET.jid, "a reset by hand")
     phone.expect_closed()
+
+
+@pytest.mark.parametrize("as_keys", [False, True])
+def test_a_synced_password_ends_no_tokens(site, login, connect, as_keys):
+    """`import config` writes keep_logins."""
+    bring(site, tokens(2, "old"))
+    path = site.folder / "next.xml"
+    path.write_text(users("<user name='juliet'%s%s</user>" % (
+        ">" + scram("next", hash_="sha256") if as_keys else " password='next'>", tokens(2, "old")),
+        domain=DOMAIN))
+    assert rows(site.server.ctl_json("import", path, "--sync"))["passwords", "changed"] == 1
+    assert refreshes(connect, site, 2) and comes_back(connect, site, "old")
+    assert not succeeds(lambda: login(JULIET))

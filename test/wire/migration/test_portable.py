@@ -4,6 +4,7 @@ The document is the one of the specification's examples, with the domains of the
 have what the sections show.
 """
 
+import base64
 import gzip
 import hashlib
 import os
@@ -303,9 +304,16 @@ def test_a_disabled_domain_is_exported_with_its_data(new, tmp_path):
     enabled = s.ctl("account", "export", "-").stdout
     assert enabled.count("<FN>Juliet Capulet</FN>") == 1
     s.ctl("domain", "disable", "leaving.test")
-    assert s.ctl("account", "export", "-", check=False).stdout == enabled
-    assert s.ctl("account", "export", "-", "leaving.test", check=False).stdout == enabled
+    disabled = enabled.replace("'leaving.test'>", "'leaving.test' meerkat-disabled='true'>")
+    assert s.ctl("account", "export", "-", check=False).stdout == disabled
+    assert s.ctl("account", "export", "-", "leaving.test", check=False).stdout == disabled
     s.ctl("account", "export", "-", "leaving.test", "--accounts-only")
+
+
+def without_census(items):
+    """The keys 13 to 17 hold counts and a time. They are no items, and 0.4.0 lacks them."""
+    pairs = re.findall(b".{16}", base64.b64decode(items), re.DOTALL)
+    return base64.b64encode(b"".join(p for p in pairs if not 13 <= int.from_bytes(p[:8], "big") <= 17))
 
 
 def test_baselines_have_the_same_digests_in_every_version(new):
@@ -314,5 +322,5 @@ def test_baselines_have_the_same_digests_in_every_version(new):
                              "<f stamp='2024-01-01T01:00:00+01:00'/></a><defaultnick>"))
     stored = [row["items"] for account in (JULIET_, ROMEO_)
               for row in s.ctl_json("storage", "export", account.jid) if row["table"] == "import_baseline"]
-    assert [hashlib.sha256(text.encode()).hexdigest()[:16] for text in stored] == [
+    assert [hashlib.sha256(without_census(text)).hexdigest()[:16] for text in stored] == [
         "7f92f829eb3eac50", "ac40ad4589d902a8"]

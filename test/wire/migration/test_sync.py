@@ -271,7 +271,8 @@ def test_outside_users_lose_what_their_own_source_has_lost(s, run):
     assert roster_of(s, "bob") == ["a"]
     bring(later, "--sync")
     assert roster_of(s, "bob") == []
-    assert "--source" in str(bring(outsider("ann"), "--sync", source="sql:renamed"))
+    assert "--source" in str(bring(outsider("ann"), "--sync", "--accept", "other-source",
+                                   source="sql:renamed"))
     bring(outsider("ann"), "--sync", source=None)
     assert roster_of(s, "ann") == list("acde")
     bring(outsider("ann"), "--sync", "--source", "second", source="sql:renamed")
@@ -282,7 +283,7 @@ def test_an_account_keeps_what_another_source_has_brought(s, run):
     run(user("both", contacts("a", "b")), source="sql:copy")
     run(user("both", contacts("c")), "--update", source="mnesia")
     run(outsider("both", contacts("d")), source="riak")
-    run(user("both", contacts("a")), "--sync", source="sql:live")
+    run(user("both", contacts("a")), "--sync", "--accept", "other-source", source="sql:live")
     assert roster_of(s, "both", DOMAIN) == list("acd")
     assert run(user("both", contacts("a")), verb="verify", source="sql:live") == set()
     run(user("both"), "--update", source="mnesia")
@@ -294,7 +295,7 @@ def test_an_account_keeps_what_another_source_has_brought(s, run):
 def test_a_database_is_recognised_and_a_missing_table_removes_nothing(s, database):
     def sync(sql):
         database.run_sql(sql)
-        return rows(s.ctl_json("import", database.address(), "--sync"))
+        return rows(s.ctl_json("import", database.address(), "--sync", "--accept", "other-source"))
     name = "of-" + database.kind
     sync(MONGOOSEIM.replace("BYTES", "bytea" if database.kind == "pgsql" else "blob") + """
         CREATE TABLE mongoose_cluster_id (k varchar(50), v text);

@@ -1,10 +1,13 @@
 """A sync ends where a fresh import would. People live at a real server, which is imported early and synced
-several times. Then they look at that Meerkat, and at another one that has imported the source only once."""
+several times, by mistake also from a wrong or an old source. Then they look at that Meerkat, and at another
+one that has imported the source only once."""
 
 import collections
 import contextlib
 import json
 import os
+import random
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -59,19 +62,32 @@ def test_a_sync_ends_where_a_fresh_import_would(source, meerkat, tmp_path):
     def run(server, *words):
         for life in lives:
             life.steps.append("---- import %s" % " ".join(words))
-        done = server.ctl("import", *words, *source.data())
+        done = server.ctl("import", *source.data(), *words)
         print("import", *words, "\n" + done.stdout + done.stderr)
 
+    def slip():
+        """A staging site has the same people, and an old copy lacks their newest messages."""
+        has_gone_on = len(lives) >= 4 and old
+        data, doubt = chance.choice([(staging, "other-source")] + [(old, "older-source")] * bool(has_gone_on))
+        done = synced.ctl("import", *data, "--sync", *chance.choice([[], ["--close-gone"]]), check=False)
+        assert done.returncode == 1 and doubt in done.stderr, done.stdout + done.stderr
+
+    chance = random.Random(FIRST)
     each(Life.begin)
     run(synced)
+    staging = sources.staging(tmp_path / "staging.xml", [user for life in lives for user in life.users])
+    old = source.copy(tmp_path / "old")
+    time.sleep(1)  # Prosody stores whole seconds
     for left in reversed(range(SYNCS)):
         # A third of the seeds have all their changes in the last sync.
         each(lambda life: life.go_on(30 if life.seed % 3 else 0 if left else 30 * SYNCS))
         if left:
-            run(synced, "--sync")
+            run(synced, "--sync", "--accept", "removals")
+            for _ in range(3):
+                slip()
     each(Life.end)
     source.halt()
-    run(synced, "--sync", "--close-gone")
+    run(synced, "--sync", "--close-gone", "--accept", "removals,same-holders")
     run(fresh)
     # Before anybody looks, which uses up waiting messages.
     unverified = ["verify of %s: %s" % (name, " ".join(map(str, row.values())))

@@ -19,7 +19,7 @@ HALL, TEAM = Room("hall@conference." + DOMAIN), "team@muclight." + DOMAIN
 DAY = 86400000
 SMART = "esl:xmpp:smart-markers:0"
 EARLIER = 1700000000000  # before any clock that tests run with
-DOUBT = "they may have a new holder, but the source does not show that clearly"
+DOUBT = "they may have a new holder; sync with --accept same-holders or new-holders"
 GONE = "left as they are: they are gone at the source; 'import verify' names them"
 USED = "left open: they are gone at the source, but have been used here"
 
@@ -206,12 +206,40 @@ def test_one_sign_alone_sets_nothing_aside(site, before, after, is_reported):
     site.bring()
     site.write(user("bert", after[0], **after[1]))
     for _ in range(2):
-        assert (("archives", "left as they are: " + DOUBT) in site.bring("--sync")) == is_reported
+        assert (("accounts", "left as they are: " + DOUBT) in site.bring("--sync")) == is_reported
     assert (DOUBT in site.verify().stdout) == is_reported
-    assert query(site.login(BERT)).bodies == ["door code", "welcome"] and site.aside() == []
+    assert query(site.login(BERT)).bodies == ["door code"] + ["welcome"] * (not is_reported)
     site.bring("--update")
     for _ in range(2):
-        assert ("archives", "left as they are: " + DOUBT) not in site.bring("--sync")
+        assert ("accounts", "left as they are: " + DOUBT) not in site.bring("--sync")
+    assert query(site.login(BERT)).bodies == ["door code", "welcome"] and site.aside() == []
+
+
+@pytest.mark.parametrize("answer, aside", [
+    ("same-holders", []), ("new-holders", [BERT.jid, "cleo@" + DOMAIN])])
+def test_doubts_hold_back_their_names_until_one_command_settles_them(site, answer, aside):
+    site.write(*(user(name, OLD, created=1) for name in ("anna", "bert", "cleo")))
+    site.bring()
+    site.write(*(user(name, {**OLD, **NEW}, password="another", created=1 if name == "anna" else 2)
+                 for name in ("anna", "bert", "cleo")))
+    site.bring("--sync")
+    site.login(Account("anna", DOMAIN, "another"))
+    with pytest.raises(AuthFailed):
+        site.login(Account("bert", DOMAIN, "another"))
+    assert site.verify().returncode == 1
+    site.bring("--sync", "--accept", answer)
+    site.login(Account("bert", DOMAIN, "another"))
+    assert site.verify().returncode == 0 and sorted(site.aside()) == aside
+
+
+def test_a_name_that_changes_hands_during_a_sync_is_noticed_by_the_next(site):
+    """The second run has the former holder's signs, and the new one's messages."""
+    former = user("bert", OLD, created=1, newest=EARLIER)
+    for document in (former, former.replace(archive(ANNA.jid + "/r", OLD), archive(ANNA.jid + "/r", NEW)),
+                     user("bert", NEW, created=2, newest=EARLIER + DAY)):
+        site.write(document)
+        site.bring("--sync")
+    assert query(site.login(BERT)).bodies == ["welcome"]
 
 
 def test_an_account_of_an_outside_source_gets_a_new_archive(make_server, tmp_path):
@@ -376,10 +404,11 @@ def test_close_gone_closes_what_nobody_has_used_and_a_later_sync_opens_it(site):
     site.bring()
     site.login(BERT).close()
     site.write(user("anna"))
+    assert site.bring("--sync")["accounts", "suspended: they are gone at the source"] == 2
     assert [site.bring("--sync")[what, GONE] for what in ("accounts", "rooms", "domains")] == [3, 2, 1]
     assert TENANT in site.verify().stdout
     assert site.bring("--sync", "--close-gone", "--dry-run")["domains", "would be disabled"] == 1
-    assert site.is_enabled(TENANT) and site.suspended() == [] and site.aside() == []
+    assert site.is_enabled(TENANT) and site.suspended() == [cleo.jid, dora.jid] and site.aside() == []
 
     assert site.bring("--sync", "--close-gone")["accounts", USED] == 1
     assert not site.is_enabled(TENANT) and site.suspended() == []

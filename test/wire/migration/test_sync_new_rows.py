@@ -290,7 +290,7 @@ def test_an_archive_without_its_marked_row_is_read_again(imported):
     """The source was restored from a backup, and has gone on with a clock that is behind."""
     imported.db.run_sql("DELETE FROM mam_message WHERE user_id = 1 AND id > %d" % (OLD * 10 ** 6 << 8))
     imported.add("juliet", (OLD + 1, said("behind")))
-    assert imported.sync() == 1
+    assert imported.sync("--accept", "older-source") == 1
     imported.db.run_sql("DELETE FROM mam_message WHERE user_id = 1")
     imported.add("juliet", (OLD - 1, said("before")), (NOW, said("after")))
     assert imported.sync() == 2
@@ -299,7 +299,8 @@ def test_an_archive_without_its_marked_row_is_read_again(imported):
 def test_what_was_removed_here_comes_again_whole(imported):
     imported.server.ctl("account", "unregister", JULIET.jid)
     imported.server.ctl("muc", "destroy", GARDEN.jid)
-    imported.sync()
+    assert imported.sync() == 0
+    imported.run()
     assert imported.verify() == (9, 0)
 
 
@@ -316,6 +317,8 @@ def test_an_interrupted_sync_moves_no_mark(imported, tmp_path, monkeypatch):
     imported.add("juliet", *series(OLD + HOUR, 1500))
     (tmp_path / "psql").write_text("""#!/bin/sh
 PATH=${PATH#*:}
+# The session that shares its snapshot has to answer before its input ends.
+[ -e %s/snapshot ] || case "$*" in *COPY*) ;; *) touch %s/snapshot; exec psql "$@";; esac
 psql "$@" > %s/$$ || exit
 if [ -e %s/again ] && [ $(wc -l < %s/$$) -gt 1400 ]; then head -1400 %s/$$; exit 1; fi
 [ $(wc -l < %s/$$) -gt 1400 ] && touch %s/again
@@ -346,8 +349,8 @@ def test_each_source_has_its_own_marks(imported):
     subprocess.run(["psql", "-qX", first.replace("/postgres?", "/second?"), "-c",
                     "INSERT INTO mam_message VALUES " + imported.row("juliet", OLD + 1, said("other"))],
                    check=True)
-    assert rows(imported.server.ctl_json("import", first.replace("/postgres?", "/second?"), "--sync"))[
-        STORED] == 1
+    assert rows(imported.server.ctl_json("import", first.replace("/postgres?", "/second?"), "--sync",
+                                         "--accept", "other-source"))[STORED] == 1
     assert imported.verify("--quick") == (3, 0)
 
 

@@ -5,6 +5,7 @@ import contextlib
 import hmac
 import http.server
 import json
+import shutil
 import sqlite3
 import threading
 import time
@@ -38,6 +39,14 @@ def login(server: Any, user: str, password: str) -> Client:
 def registration(user: str, password: str) -> str:
     return element("query", "jabber:iq:register", element("username", None, user.partition("@")[0])
                    + element("password", None, password))
+
+
+def staging(path: Path, users: list[str]) -> list[str]:
+    """Another site with the same names."""
+    path.write_text("<server-data xmlns='urn:xmpp:pie:0' meerkat-source='sql:staging'>"
+                    "<host jid='%s'>%s</host></server-data>" % (DOMAIN, "".join(
+                        element("user", name=user.partition("@")[0], password="test") for user in users)))
+    return [str(path)]
 
 
 class InBand(others.Other):
@@ -82,6 +91,12 @@ class Prosody(InBand, others.Prosody):
     def data(self) -> list[str]:
         return [self.folder]
 
+    def copy(self, to: Path) -> list[str]:
+        """As data(), of a backup that is made now."""
+        shutil.copytree(self.folder, to, ignore=lambda folder, names: [
+            n for n in names if Path(folder, n).is_socket() or n.endswith("~")])
+        return [str(to)]
+
 
 class Ejabberd(InBand, others.Ejabberd):
     """With Mnesia, of which it writes a dump whenever there is a file `dump`."""
@@ -112,6 +127,9 @@ class Ejabberd(InBand, others.Ejabberd):
                 time.sleep(0.05)
         return [self.path("dump.txt")]
 
+    def copy(self, to: Path) -> list[str]:
+        return [str(shutil.copy(self.data()[0], to))]
+
     def halt(self) -> None:
         self.data()
         self.kill()
@@ -127,6 +145,11 @@ class EjabberdSql(Ejabberd):
 
     def data(self) -> list[str]:
         return [self.path("ejabberd.db"), DOMAIN]
+
+    def copy(self, to: Path) -> list[str]:
+        with contextlib.closing(sqlite3.connect(self.data()[0])) as db:
+            db.execute("VACUUM INTO ?", (str(to),))
+        return [str(to), DOMAIN]
 
 
 class MongooseIM(servers.MongooseIM):
@@ -169,6 +192,10 @@ class MongooseIM(servers.MongooseIM):
 
     def data(self) -> list[str]:
         return [self.database.address()]
+
+    def copy(self, to: Path) -> list[str]:
+        """PostgreSQL copies no database that is in use."""
+        return []
 
     def halt(self) -> None:
         assert self.process
