@@ -22,6 +22,7 @@
 #include <meerkat/svc/rooms.h>
 #include <meerkat/svc/roster.h>
 #include <meerkat/svc/self-service.h>
+#include <meerkat/svc/upload.h>
 #include <meerkat/svc/vcard.h>
 #include <string.h>
 
@@ -55,6 +56,7 @@ static const struct {
 	{ "room-readers", LAYOUT(mk_room_readers_svc, name) },
 	{ "roster", LAYOUT(mk_roster_svc, change_stored) },
 	{ "roster-more", LAYOUT(mk_roster_more_svc, is_incomplete) },
+	{ "upload", LAYOUT(mk_upload_svc, url) },
 	{ "vcard", LAYOUT(mk_vcard_svc, set_from) },
 	{ MK_DRAIN, LAYOUT(mk_drain, step) },
 	{ MK_LOGIN_GUARD, LAYOUT(mk_login_guard_svc, succeeded) },

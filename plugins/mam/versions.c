@@ -94,7 +94,7 @@ static bool delete_files(struct versions *v, const struct entry *e, const struct
 
 	if (!(e->flags & BOX_GROUPCHAT) && mk_jid_parse(is_own ? owner : e->with, &author) == 0 &&
 	    (svc = service_at(mk_jid_domain(author), "upload", &upload)) != NULL &&
-	    svc->size > offsetof(struct mk_upload_svc, message_deleted))
+	    svc->message_deleted != NULL)
 		r = svc->message_deleted(upload, v->st, author, is_own ? e->with : owner, message);
 	mk_jid_unref(&author);
 	return r == 0;
