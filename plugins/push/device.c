@@ -203,7 +203,7 @@ static bool has_same_request(const struct mk_value *stored, const struct mk_valu
 	       mk_str_eq(mk_value_str(&stored[D_ENABLE]), mk_value_str(&row[D_ENABLE]));
 }
 
-static struct mk_str stored_token(struct mk_store *st, const struct mk_row *row)
+struct mk_str device_stored_token(struct mk_store *st, const struct mk_row *row)
 {
 	struct mk_elem *enable;
 
@@ -220,7 +220,7 @@ static int note_token(struct mk_store *st, const struct mk_jid *user, const stru
 	if ((tokens[0] = token_of(d->enable)).n == 0)
 		return 0;
 	for (uint32_t k = 0; k < rows->n; k++)
-		n += (tokens[n] = stored_token(st, &rows->row[k])).n != 0;
+		n += (tokens[n] = device_stored_token(st, &rows->row[k])).n != 0;
 	return tokens_note(st, user, tokens, n);
 }
 
@@ -275,7 +275,7 @@ int device_disable_token(struct mk_store *st, const struct mk_jid *user, struct 
 	int r = mk_store_failure(read_all(st, user, &rows));
 
 	for (uint32_t n = 0; r == 0 && n < rows.n; n++)
-		if (mk_str_eq(stored_token(st, &rows.row[n]), token))
+		if (mk_str_eq(device_stored_token(st, &rows.row[n]), token))
 			r = mk_store_failure(mk_delete(st, &device_table, rows.row[n].v));
 	return r;
 }

@@ -55,11 +55,15 @@ int device_is_newer(struct mk_store *st, const struct mk_jid *user, const char *
 int64_t device_count_error(struct mk_store *st, const struct mk_jid *user, const char *service,
 	const char *node, bool is_error);
 
+/* The token_of a row of device_table, whose first columns are the domain and the local part. */
+struct mk_str device_stored_token(struct mk_store *st, const struct mk_row *row);
 /* Disables those with this token_of. */
 int device_disable_token(struct mk_store *st, const struct mk_jid *user, struct mk_str token);
 
 /* tokens.c; in jobs, 0 or -MK_EIO */
 extern const struct mk_table token_table;
+/* From start(). */
+int tokens_start(struct mk_inst *i);
 /* The option device_id of an <enable/>; n 0: it has none. Any thread. */
 struct mk_str token_of(const struct mk_elem *enable);
 /* Notes that the user has tokens[0], and forgets all that are not among the n. */

@@ -1065,6 +1065,7 @@ static int start(struct mk_inst *i)
 			return r;
 	if ((r = mk_disco_feature(i, MK_DISCO_HOST, NS)) < 0 ||
 	    (r = known_start(i)) < 0 ||
+	    (r = tokens_start(i)) < 0 ||
 	    (r = health_start(i)) < 0 ||
 	    (r = history_start(i)) < 0 ||
 	    (r = mk_rights_watch(i, &rights)) < 0 ||

@@ -4,11 +4,17 @@
  * A row may outlast its device, until the account's next registration. Jobs only.
  */
 #include <meerkat/auth.h>
+#include <meerkat/cluster.h>
 #include <meerkat/cursor.h>
+#include <meerkat/reads.h>
 #include <meerkat/table_home.h>
+#include <stdatomic.h>
 
 #include "device.h"
 #include "publish.h"
+
+#define LOOK_MS 60000
+#define WALK_MS (24 * 3600 * 1000)
 
 enum { DOMAIN, TOKEN, JID, USER, COLUMNS };
 static const struct mk_column columns[] = {
@@ -91,4 +97,55 @@ int token_take(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user
 			return r;
 	}
 	return mk_store_failure(c.status);
+}
+
+/* ---- devices that were stored without a row here, as release 0.4.0 does ---- */
+
+static enum mk_store_status note_missing(struct mk_store *st, const struct mk_row *devices, uint32_t count)
+{
+	struct mk_arena *a = mk_store_arena(st);
+	struct mk_read *reads = mk_arena_alloc(a, count * sizeof *reads);
+	uint32_t n = 0;
+
+	for (uint32_t k = 0; k < count; k++) {
+		const struct mk_str token = device_stored_token(st, &devices[k]);
+		const struct mk_str domain = mk_value_str(&devices[k].v[0]),
+				    user = mk_value_str(&devices[k].v[1]);
+
+		if (token.n == 0)
+			continue;
+		struct mk_value *row = mk_arena_alloc(a, COLUMNS * sizeof *row);
+
+		row[DOMAIN] = mk_text(domain);
+		row[TOKEN] = mk_int(hash_of(token));
+		row[JID] = row[USER] = mk_textz(
+			mk_arena_printf(a, "%.*s@%.*s", (int)user.n, user.p, (int)domain.n, domain.p));
+		reads[n++] = (struct mk_read){ .op = MK_READ_GET, .table = &token_table, .key = row };
+	}
+	enum mk_store_status s = n != 0 ? mk_read_many(st, reads, n) : MK_STORE_OK;
+
+	for (uint32_t k = 0; s == MK_STORE_OK && k < n; k++)
+		if (reads[k].rows.n == 0)
+			s = mk_put(st, &token_table, reads[k].key, MK_ANY);
+	return s;
+}
+
+/* Repeated, because such a node may have run beside this one. */
+static void walk_devices(struct mk_inst *, struct mk_store *st)
+{
+	static _Atomic int64_t next_ms;
+	struct mk_cursor c = { .table = &device_table };
+
+	if (mk_wall_ms() < next_ms)
+		return;
+	MK_EACH_PAGE(page, st, &c)
+		if (note_missing(st, page->row, page->n) != MK_STORE_OK)
+			return;
+	if (c.status == MK_STORE_OK)
+		next_ms = mk_wall_ms() + WALK_MS;
+}
+
+int tokens_start(struct mk_inst *i)
+{
+	return mk_cluster_every(i, LOOK_MS, walk_devices);
 }

@@ -1,6 +1,8 @@
 """A device's token belongs to the account that has last registered it by the chat commands."""
 
 import contextlib
+import sqlite3
+import time
 from collections.abc import Iterator
 from typing import Any
 
@@ -79,3 +81,18 @@ def test_old_tokens_are_forgotten(s: Any) -> None:
         register(alice, "n%d" % k, "token%d" % k)
     rows = s.command("storage export", jid=alice.jid)["rows"]
     assert sum(row["table"] == "push_token" for row in rows) == 3
+
+
+@pytest.mark.simulated(only=True)
+def test_a_token_that_an_older_release_has_stored_is_taken(make_server: Any) -> None:
+    s = listen(make_server(changes(), start=False)).start()
+    alice, bob = App(s), App(s)
+    register(alice, "phone", "one")
+    register(alice, "tablet", "two")
+    s.stop()
+    with contextlib.closing(sqlite3.connect(s.path("data", "meerkat.db"))) as db, db:
+        assert db.execute("DELETE FROM push_token").rowcount == 2
+    s.start()
+    time.sleep(70)
+    register(bob, "phone", "one")
+    assert nodes(alice) == {"tablet"}
