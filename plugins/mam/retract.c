@@ -5,8 +5,8 @@
  * origin-id, inside a fastening (XEP-0422), and those made for MongooseIM its id in the
  * archive. The tombstone is in the namespace that the retraction used.
  *
- * A retraction that storage can't carry out is appended to a table of its own, like a message, and
- * carried out from there later.
+ * A retraction or correction that storage can't carry out is appended to a table of its own, like a
+ * message, and carried out from there later.
  */
 #include <meerkat/compact.h>
 #include <stdatomic.h>
@@ -195,7 +195,8 @@ static bool apply_to(void *arg, const struct entry *e)
 	return false;
 }
 
-/* Puts the tombstone in the place of the message, if the archive has that. */
+/* Puts the tombstone in the place of the message, if the archive has that. Without a wish, t has a
+ * correction, and the search forgets the version before it. */
 static enum mk_store_status apply(struct mk_inst *i, struct mk_store *st, const struct retraction *t)
 {
 	struct box_range r = { .after = INT64_MIN, .before = t->uid, .with = t->with, .limit = ROWS,
@@ -203,6 +204,9 @@ static enum mk_store_status apply(struct mk_inst *i, struct mk_store *st, const 
 	struct applying x = { i, st, t, MK_STORE_OK };
 	int64_t id;
 
+	if (t->wish.id == NULL)
+		return versions_correct(st, t->owner, &(struct entry){ .id = t->uid, .with = t->with,
+			.flags = t->is_in ? BOX_OUT : 0 }, t->message);
 	if (names_place(t)) {
 		enum mk_store_status s = id_find(st, t->owner, t->wish.id, &id);
 
@@ -232,25 +236,14 @@ static struct retraction retraction_of(const struct mk_ev_stanza *ev, bool is_in
 		.account = is_in ? ev->from : ev->to, .message = mk_stanza_elem(ev->stanza) };
 }
 
-/* t has a correction in place of a wish. Only a search depends on it, so it is not tried again. */
-static bool correct(struct mk_inst *i, struct mk_store *st, const struct retraction *t)
-{
-	const struct entry e = { .id = t->uid, .flags = t->is_in ? BOX_OUT : 0, .with = t->with };
-
-	if (!is_final(versions_correct(st, t->owner, &e, t->message)))
-		mk_log(i, MK_NOTICE, "storage has failed, so a search still finds a corrected text", NULL);
-	return true;
-}
-
 bool retract(struct mk_inst *i, struct mk_store *st, const struct mk_ev_stanza *ev, bool is_in)
 {
 	const struct retraction t = retraction_of(ev, is_in);
 
-	if (t.wish.id == NULL)
-		return correct(i, st, &t);
 	/* The core notes it only later. A row that another node writes after our search must find it. */
-	mk_retraction_note(NULL, &(struct mk_retraction){ .owner = t.account, .message = t.message,
-		.uid = t.uid });
+	if (t.wish.id != NULL)
+		mk_retraction_note(NULL, &(struct mk_retraction){ .owner = t.account, .message = t.message,
+			.uid = t.uid });
 	return is_final(apply(i, st, &t));
 }
 
@@ -317,8 +310,8 @@ const struct mk_table archive_retracting = { .size = sizeof archive_retracting, 
 	.name = "archive_retracting", .columns = columns, .flags = MK_TABLE_OWNED,
 	.needs = MK_NEEDS(0), .duplicates = MK_DUPLICATES_OVERWRITE, .feature = "archive",
 	.addresses = MK_ADDRESSES(
-		{ "peer", MK_ADDRESS_KEPT, "the archive of another user or of a room" },
-		{ "xmlns target by_id", MK_ADDRESS_NONE, NULL }) };
+		{ "peer by_id", MK_ADDRESS_KEPT, "the archive of another user or of a room" },
+		{ "xmlns target", MK_ADDRESS_NONE, NULL }) };
 
 /* The table is read only while this is set. An earlier process may have left rows. */
 static atomic_bool may_have_rows = true;
@@ -326,10 +319,17 @@ static atomic_bool may_have_rows = true;
 /* ev may be NULL. */
 static void append_row(struct mk_inst *i, const struct mk_ev_stanza *ev, const struct retraction *t)
 {
-	const struct mk_value row[COLUMNS] = { mk_text(t->owner.domain), mk_text(t->owner.user),
-		mk_int(t->uid), mk_int(t->is_in), mk_text(t->with), mk_textz(t->wish.xmlns),
-		mk_textz(t->wish.id), mk_textz(t->by_id) };
+	struct mk_value row[COLUMNS] = { mk_text(t->owner.domain), mk_text(t->owner.user), mk_int(t->uid),
+		mk_int(t->is_in), mk_text(t->with) };
+	struct mk_arena *a = mk_turn_arena();
+	const bool is_correction = t->wish.id == NULL;
 
+	/* A correction's row has its outline in BY_ID. Release 0.4.0 would retract the TARGET, so that is
+	 * the correction's own place, which no earlier message has as its id. */
+	row[XMLNS] = mk_textz(is_correction ? NS_CORRECT : t->wish.xmlns);
+	row[TARGET] = mk_textz(is_correction ? mk_arena_printf(a, "%lld", (long long)t->uid) : t->wish.id);
+	row[BY_ID] = is_correction ? mk_text(mk_elem_write(a, mk_retraction_outline(a, t->message)))
+		: mk_textz(t->by_id);
 	mk_append(i, ev, &archive_retracting, row);
 	atomic_store(&may_have_rows, true);
 }
@@ -342,7 +342,7 @@ void retract_later(struct mk_inst *i, const struct mk_ev_stanza *ev, bool is_in)
 	if (!is_in)
 		mk_stanza_keep(ev->stanza);
 	/* Our table lacks the author of a room's message. */
-	if (mk_stanza_type(ev->stanza) == MK_TYPE_GROUPCHAT)
+	if (t.wish.id != NULL && mk_stanza_type(ev->stanza) == MK_TYPE_GROUPCHAT)
 		mk_retraction_postpone(ev, &(struct mk_retraction){ .owner = t.account, .message = t.message,
 			.uid = t.uid }, MK_IN_ARCHIVE);
 	else
@@ -352,11 +352,17 @@ void retract_later(struct mk_inst *i, const struct mk_ev_stanza *ev, bool is_in)
 /* False if storage has failed again. */
 static bool apply_row(struct mk_inst *i, struct mk_store *st, const struct mk_value *v)
 {
-	const struct retraction t = { .owner = { mk_value_str(&v[DOMAIN]), mk_value_str(&v[USER]) },
+	struct retraction t = { .owner = { mk_value_str(&v[DOMAIN]), mk_value_str(&v[USER]) },
 		.with = mk_value_str(&v[WITH]), .uid = v[UID].as.i, .is_in = v[IS_IN].as.i != 0,
 		.wish = { column_text(st, &v[XMLNS]), column_text(st, &v[TARGET]) },
 		.by_id = column_text(st, &v[BY_ID]) };
+	struct mk_elem *outline;
 
+	if (mk_streq(t.wish.xmlns, NS_CORRECT) &&
+	    mk_elem_read(mk_store_arena(st), mk_strz(t.by_id), &outline) == 0) {
+		t.wish.id = NULL;
+		t.message = outline;
+	}
 	return is_final(apply(i, st, &t)) && is_final(mk_delete(st, &archive_retracting, v));
 }
 
@@ -390,14 +396,14 @@ static void room_work(struct mk_inst *i, struct mk_store *st, void *data)
 {
 	struct in_room *r = data;
 
-	r->is_done = r->t.wish.id == NULL ? correct(i, st, &r->t) : is_final(apply(i, st, &r->t));
+	r->is_done = is_final(apply(i, st, &r->t));
 }
 
 static void room_done(struct mk_inst *i, void *data)
 {
 	struct in_room *r = data;
 
-	if (!r->is_done && r->t.wish.id != NULL)
+	if (!r->is_done)
 		append_row(i, NULL, &r->t);
 	if (r->held != NULL)
 		mk_entity_release(r->held);

@@ -9,7 +9,11 @@ import pytest
 import mk
 from mk import light, muc
 from mk.backends import until
+import support.storage_contract
 from support.mam import form, query, refused
+from support.storage_contract import weak_is
+
+mapped = support.storage_contract.mapped
 
 EDIT = "<replace xmlns='urn:xmpp:message-correct:0' id='%s'/>"
 RETRACT = "<retract xmlns='urn:xmpp:message-retract:1' id='%s'/>"
@@ -98,3 +102,20 @@ def test_a_group_that_she_has_left_is_not_searched(s: Any, online: Any) -> None:
     refused(bob, form(words="word"), "item-not-found", to=left.room)
     assert len(query(alice, form(words="word")).bodies) == 5
     assert "word left 0" in query(bob).bodies
+
+
+@pytest.mark.parametrize("kind", ["direct", "muc", "light"])
+def test_a_correction_during_an_outage_reaches_the_search(mapped: Any, online: Any, kind: str) -> None:
+    s = mapped(search="weak")
+    s.config["host_types"]["people"]["plugins"]["mam"]["groupchat"] = True
+    s.config["host_types"]["people"]["plugins"]["muc-light"] = {}
+    s.restart()
+    alice, bob = online(s, 2)
+    chat = Chat(s, kind, alice, bob)
+    chat.say(alice, "m", "price ten")
+    chat.finds("price", "price ten")
+    with weak_is(s, "away"):
+        chat.say(alice, "e", "price eleven", EDIT % "m")
+        until(lambda: not all(r["healthy"] for r in s.ctl_json("storage", "status")))
+    until(lambda: all(r["healthy"] for r in s.ctl_json("storage", "status")))
+    chat.finds("price", "price eleven")
