@@ -92,30 +92,18 @@ enum mk_verdict room_archive(struct mk_inst *i, struct room *r, struct mk_iq_req
 static int may_read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
 	const struct mk_jid *who, bool *hides_out)
 {
-	struct room *r = NULL;
-	int err = mk_claim_is_of(i, room) && mk_jid_local(room).n != 0 ? room_read(st, room, &r, NULL)
-		: -MK_ENOENT;
+	const int is = mk_claim_is_of(i, room) ? occupant_read(st, room, who) : AFF_NONE;
 
 	*hides_out = false;
-	if (err == 0)
-		err = r != NULL && affs_find(&r->occupants, who) != NULL ? 1 : -MK_ENOENT;
-	if (r != NULL)
-		room_unref(&r);
-	return err;
+	return is < 0 ? is : is != AFF_NONE ? 1 : -MK_ENOENT;
 }
 
 static int is_owner(struct mk_inst *, struct mk_store *st, const struct mk_jid *room,
 	const struct mk_jid *user)
 {
-	struct room *r = NULL;
-	int result = room_read(st, room, &r, NULL);
+	const int is = occupant_read(st, room, user);
 
-	if (r == NULL)
-		return result;
-	const struct occupant *who = affs_find(&r->occupants, user);
-	result = who != NULL && who->is == AFF_OWNER;
-	room_unref(&r);
-	return result;
+	return is < 0 ? is : is == AFF_OWNER;
 }
 
 /* The default of the field is no name. */

@@ -76,6 +76,8 @@ extern const struct mk_table *const light_tables[];
 
 /* *out is NULL if the room does not exist. row (may be NULL) gets the row version for room_write. */
 int room_read(struct mk_store *st, const struct mk_jid *jid, struct room **out, uint64_t *row);
+/* The user's enum aff, without reading the other members; or an error. */
+int occupant_read(struct mk_store *st, const struct mk_jid *room, const struct mk_jid *user);
 /* Replaces before, from room_read, with after; either may be NULL. -MK_ECONFLICT: the room has changed
  * meanwhile. */
 int room_write(struct mk_store *st, const struct room *before, const struct room *after, uint64_t row);

@@ -72,6 +72,18 @@ static int occupants_read(struct mk_store *st, const struct mk_jid *room, struct
 	return mk_store_code(c.status);
 }
 
+int occupant_read(struct mk_store *st, const struct mk_jid *room, const struct mk_jid *user)
+{
+	const struct mk_value key[] = { mk_text(mk_claim_domain(room)), mk_textz(mk_jid_full(room)),
+		mk_text(mk_jid_bare(user)) };
+	struct mk_row row;
+	const enum mk_store_status s = mk_get(st, &occupant_table, key, &row);
+
+	if (s != MK_STORE_OK)
+		return s == MK_STORE_NOTFOUND ? AFF_NONE : mk_store_failure(s);
+	return row.v[O_AFFILIATION].as.i == AFF_OWNER ? AFF_OWNER : AFF_MEMBER;
+}
+
 int room_read(struct mk_store *st, const struct mk_jid *jid, struct room **out, uint64_t *row)
 {
 	const struct mk_value key[2] = { mk_text(mk_claim_domain(jid)), mk_textz(mk_jid_full(jid)) };
