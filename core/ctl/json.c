@@ -4,6 +4,7 @@
  * A struct mk_json is jansson's json_t by another name: plugins see no type of a library.
  */
 #include <jansson.h>
+#include <meerkat/app_command.h>
 #include <meerkat/conf.h>
 #include <meerkat/json.h>
 
@@ -26,11 +27,26 @@ int mk_json_read(struct mk_str text, struct mk_diag *d, struct mk_json **result)
 
 	if (j == NULL) {
 		if (d != NULL)
-			mk_diag_add(d, "line %d, column %d: %s", e.line, e.column, e.text);
+			mk_diag_add(d, "line %d, column %d: %s", e.line, e.column,
+				json_error_code(&e) == json_error_null_character
+					? "a text must not have the character U+0000" : e.text);
 		return -MK_EINVAL;
 	}
 	*result = out(j);
 	return 0;
+}
+
+const char *mk_json_fault(struct mk_arena *a, struct mk_str text)
+{
+	struct mk_diag d = { 0 };
+	struct mk_json *j = NULL;
+	const char *fault = NULL;
+
+	if (mk_json_read(text, &d, &j) < 0)
+		fault = mk_arena_strndup(a, mk_diag_text(&d), strcspn(mk_diag_text(&d), "\n"));
+	mk_json_free(&j);
+	mk_diag_fini(&d);
+	return fault;
 }
 
 struct mk_str mk_json_write(struct mk_arena *a, const struct mk_json *j)

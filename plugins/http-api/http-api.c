@@ -135,10 +135,10 @@ static void on_request(struct mk_inst *i, const struct mk_http *h, struct mk_htt
 		refuse(c, 415, "the request must be of type " API_JSON);
 		return;
 	}
-	if (body.n != 0 && (mk_json_read(body, NULL, &args) < 0 ||
-	    mk_json_type_of(args) != MK_JSON_OBJECT)) {
-		mk_json_free(&args);
-		refuse(c, 400, "the body must be a JSON object with the arguments of the command");
+	const char *why = body.n != 0 ? api_read_object(c->arena, body, &args) : NULL;
+
+	if (why != NULL) {
+		refuse(c, 400, why);
 		return;
 	}
 	for (char *slash = name; (slash = strchr(slash, '/')) != NULL; )

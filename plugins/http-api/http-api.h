@@ -63,6 +63,20 @@ typedef void table_fn(struct mk_inst *i, const struct table *t, void *data);
 void table_with(struct mk_inst *i, bool is_new, table_fn *fn, void *data);
 void table_forget(void);
 
+/* ---- shapes.c ---------------------------------------------------------------------------- */
+
+/*
+ * A field that may be missing has '?' behind its name. Its type is text, int, bool, time, object, words with
+ * '|' between them, or the name of a schema, which has '_' or a capital.
+ * "[]" behind that makes a list, and then '?' also allows null.
+ */
+struct field { const char *name, *type, *doc; };
+/* The optional fields that a value of `kind` always has, with spaces between them. */
+struct variant { const char *kind, *fields; };
+/* Lists end with a zeroed element. doc is NULL if the shape belongs to a command. */
+struct shape { const char *name, *doc; const struct field *fields; const struct variant *variants; };
+extern const struct shape shapes[];
+
 /* ---- rest.c, openapi.c, domains.c -------------------------------------------------------- */
 
 #define API_PROBLEM "application/problem+json"
@@ -70,7 +84,10 @@ void table_forget(void);
 struct mk_str api_problem(struct mk_arena *a, int status, const char *code, const char *detail);
 void on_login(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r, struct mk_store *st);
 void on_rest(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r);
-struct mk_str openapi_write(struct mk_arena *a, const struct table *t);
+/* is_for_chat: only the routes that a chat app needs. */
+struct mk_str openapi_write(struct mk_arena *a, const struct table *t, bool is_for_chat);
+/* Parses a request's body, which must be a JSON object. Returns NULL, or what is wrong with it. */
+const char *api_read_object(struct mk_arena *a, struct mk_str body, struct mk_json **out);
 void on_domain(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r);
 
 #endif

@@ -9,6 +9,7 @@
 #include "../lib/json-members/json_members.h"
 
 #define SCHEMAS "#/components/schemas/"
+#define LOWER_CASE "abcdefghijklmnopqrstuvwxyz"
 
 static struct mk_json *text(const char *z) { return mk_json_new_text(mk_strz(z)); }
 
@@ -36,6 +37,106 @@ static struct mk_json *member(struct mk_json *o, const char *key)
 	return old != NULL ? (struct mk_json *)(uintptr_t)old : object_in(o, key);
 }
 
+/* ---- types ------------------------------------------------------------------------------------ */
+
+/* Appends the parts of a text to an array. */
+static struct mk_json *add_words(struct mk_json *all, const char *words, const char *separator)
+{
+	for (size_t n; *words != '\0'; words += n + (words[n] != '\0')) {
+		n = strcspn(words, separator);
+		json_put_str(all, NULL, (struct mk_str){ words, n });
+	}
+	return all;
+}
+
+/* type is as in struct field, or "list" for one of anything. */
+static struct mk_json *type_schema(struct mk_arena *a, const char *type)
+{
+	static const struct { const char *name, *json, *format; } plain[] = { { "text", "string", NULL },
+		{ "time", "string", "date-time" }, { "int", "integer", "int64" }, { "bool", "boolean", NULL },
+		{ "list", "array", NULL }, { "object", "object", NULL } };
+	const char *name = mk_arena_strndup(a, type, strcspn(type, "[?")), *json = NULL;
+	const bool is_list = strchr(type, '[') != NULL, may_be_null = strchr(type, '?') != NULL;
+	struct mk_json *s = mk_json_object();
+
+	if (is_list) {
+		json = "array";
+		in(s, "items", type_schema(a, name));
+	}
+	for (size_t k = 0; json == NULL && k < sizeof plain / sizeof *plain; k++)
+		if (mk_streq(name, plain[k].name)) {
+			json = plain[k].json;
+			json_put_optional(s, "format", plain[k].format);
+		}
+	if (json == NULL && (strchr(name, '|') != NULL || name[strspn(name, LOWER_CASE)] == '\0')) {
+		json = "string";
+		add_words(in(s, "enum", mk_json_array()), name, "|");
+	}
+	if (json == NULL && !may_be_null) {
+		in(s, "$ref", text(mk_arena_printf(a, SCHEMAS "%s", name)));
+	} else if (json == NULL) {
+		struct mk_json *either = in(s, "oneOf", mk_json_array());
+
+		in(either, NULL, type_schema(a, name));
+		in(in(either, NULL, mk_json_object()), "type", text("null"));
+	} else {
+		in(s, "type", !may_be_null ? text(json)
+			: add_words(mk_json_array(), mk_arena_printf(a, "%s null", json), " "));
+	}
+	if (mk_streq(type, "list") || mk_streq(type, "list?"))
+		object_in(s, "items");
+	else if (mk_streq(json, "object"))
+		in(s, "additionalProperties", mk_json_new_bool(true));
+	return s;
+}
+
+/* Generators skip dependentSchemas, and so make one class for all kinds. Most make nothing usable of a oneOf
+ * in its place. */
+static void add_variants(struct mk_json *schema, const struct variant *v)
+{
+	struct mk_json *kinds = in(object_in(object_in(schema, "dependentSchemas"), "kind"), "oneOf",
+		mk_json_array());
+
+	for (; v->kind != NULL; v++) {
+		struct mk_json *one = in(kinds, NULL, mk_json_object());
+
+		in(object_in(object_in(one, "properties"), "kind"), "const", text(v->kind));
+		in(one, "required", add_words(mk_json_array(), v->fields, " "));
+	}
+}
+
+static void add_shape(struct mk_arena *a, struct mk_json *schema, const struct shape *shape)
+{
+	struct mk_json *required = mk_json_array(), *properties = member(schema, "properties");
+
+	for (const struct field *f = shape->fields; f->name != NULL; f++) {
+		const char *name = mk_arena_strndup(a, f->name, strcspn(f->name, "?"));
+		struct mk_json *s = type_schema(a, f->type);
+
+		json_put_optional(s, "description", f->doc != NULL ? f->doc
+			: json_optional_at(mk_json_get(properties, name), "description"));
+		in(properties, name, s);
+		if (mk_streq(name, f->name))
+			in(required, NULL, text(name));
+	}
+	if (mk_json_count(required) != 0)
+		in(schema, "required", required);
+	else
+		mk_json_free(&required);
+	if (shape->variants != NULL)
+		add_variants(schema, shape->variants);
+}
+
+/* Gives a generated schema the exact types, if there is a shape with its name. */
+static void refine(struct mk_arena *a, struct mk_json *schema, const char *name)
+{
+	for (const struct shape *s = shapes; s->name != NULL; s++)
+		if (mk_streq(s->name, name))
+			add_shape(a, schema, s);
+}
+
+/* ---- operations ------------------------------------------------------------------------------- */
+
 static struct mk_json *schema_of(const struct mk_json *arg, bool is_in_body)
 {
 	const struct mk_json *words = mk_json_get(mk_json_get(arg, "values"), "words");
@@ -62,8 +163,8 @@ static struct mk_json *schema_of(const struct mk_json *arg, bool is_in_body)
 		return s;
 	}
 	in(s, "type", text(arg_is(arg, "integer") ? "integer" : arg_is(arg, "flag") ? "boolean" : "string"));
-	if (arg_is(arg, "secret"))
-		in(s, "format", text("password"));
+	if (arg_is(arg, "secret") || arg_is(arg, "integer"))
+		in(s, "format", text(arg_is(arg, "secret") ? "password" : "int64"));
 	if (mk_json_count(words) != 0) {
 		all = in(s, "enum", mk_json_array());
 		for (size_t k = 0; k < mk_json_count(words); k++)
@@ -94,7 +195,7 @@ static void add_parameter(struct mk_json *to, const struct mk_json *arg, bool is
 	in(p, "schema", schema_of(arg, false));
 }
 
-static void add_arguments(struct mk_json *op, const struct route *r)
+static void add_arguments(struct mk_arena *a, struct mk_json *op, const struct route *r)
 {
 	const struct mk_json *args = mk_json_get(r->command, "args");
 	bool has_body = r->method != MK_HTTP_GET && r->method != MK_HTTP_DELETE;
@@ -131,35 +232,21 @@ static void add_arguments(struct mk_json *op, const struct route *r)
 		in(schema, "required", required);
 	else
 		mk_json_free(&required);
+	refine(a, schema, mk_arena_printf(a, "%s_request", json_text_at(op, "operationId")));
 }
 
-/* The type of a field that may be null, from its name in mk_command.result. */
-static struct mk_json *field_schema(const char *declared)
+struct declared { struct mk_arena *arena; struct mk_json *schema; };
+
+/* A field of mk_command.result. */
+static bool add_field(void *declared, const char *name, const struct mk_json *type)
 {
-	static const struct { const char *declared, *json; } types[] = { { "text", "string" },
-		{ "int", "integer" }, { "bool", "boolean" }, { "list", "array" }, { "object", "object" } };
-	struct mk_json *s = mk_json_object();
+	const struct declared *d = declared;
 
-	for (size_t k = 0; k < sizeof types / sizeof *types; k++)
-		if (mk_streq(declared, types[k].declared)) {
-			struct mk_json *both = in(s, "type", mk_json_array());
-
-			in(both, NULL, text(types[k].json));
-			in(both, NULL, text("null"));
-		}
-	if (mk_streq(declared, "list"))
-		object_in(s, "items");
-	else if (mk_streq(declared, "object"))
-		in(s, "additionalProperties", mk_json_new_bool(true));
-	return s;
-}
-
-static bool add_field(void *schema, const char *name, const struct mk_json *type)
-{
 	if (mk_streq(name, "*"))
-		in(schema, "additionalProperties", mk_json_new_bool(true));
+		in(d->schema, "additionalProperties", mk_json_new_bool(true));
 	else
-		in(member(schema, "properties"), name, field_schema(mk_json_text(type, "")));
+		in(member(d->schema, "properties"), name,
+			type_schema(d->arena, mk_arena_printf(d->arena, "%s?", mk_json_text(type, ""))));
 	return true;
 }
 
@@ -176,7 +263,8 @@ static struct mk_json *result_schema(struct mk_arena *a, struct mk_json *schemas
 	const struct mk_json *result)
 {
 	const struct mk_json *items = mk_json_get(result, "items");
-	struct mk_json *s, *list, *item;
+	const char *item_name = mk_arena_printf(a, "%s_item", id);
+	struct mk_json *s, *item;
 
 	if (mk_json_type_of(result) != MK_JSON_OBJECT)
 		return ref(SCHEMAS "Answer");
@@ -187,14 +275,18 @@ static struct mk_json *result_schema(struct mk_arena *a, struct mk_json *schemas
 	if (mk_json_count(items) != 0) {
 		add_property(s, "more", "boolean", "True if the list is not whole.");
 		add_property(s, "next", "string", "The argument after for the next page.");
-		list = object_in(member(s, "properties"), "items");
-		in(list, "type", text("array"));
-		in(list, "items", ref(mk_arena_printf(a, SCHEMAS "%s_item", id)));
-		item = object_in(schemas, mk_arena_printf(a, "%s_item", id));
-		in(item, "type", text("object"));
-		mk_json_each(items, add_field, item);
+		in(member(s, "properties"), "items", type_schema(a, mk_arena_printf(a, "%s[]", item_name)));
 	}
-	mk_json_each(mk_json_get(result, "record"), add_field, s);
+	mk_json_each(mk_json_get(result, "record"), add_field, &(struct declared){ a, s });
+	refine(a, s, mk_arena_printf(a, "%s_result", id));
+	/* Its shape may have given the items another schema. */
+	if (mk_streq(json_optional_at(mk_json_get(mk_json_get(mk_json_get(s, "properties"), "items"),
+	    "items"), "$ref"), mk_arena_printf(a, SCHEMAS "%s", item_name))) {
+		item = object_in(schemas, item_name);
+		in(item, "type", text("object"));
+		mk_json_each(items, add_field, &(struct declared){ a, item });
+		refine(a, item, item_name);
+	}
 	return ref(mk_arena_printf(a, SCHEMAS "%s_result", id));
 }
 
@@ -238,8 +330,58 @@ static void add_operation(struct mk_arena *a, struct mk_json *paths, struct mk_j
 		in(who, NULL, text("account"));
 	if (mk_json_bool(mk_json_get(r->command, "for_all"), false))
 		in(who, NULL, text("all"));
-	add_arguments(op, r);
+	add_arguments(a, op, r);
 	add_answers(op, r, result_schema(a, schemas, id, mk_json_get(r->command, "result")));
+}
+
+/* An app acts for one account, and uploads files. */
+static bool is_for_apps(const struct route *r)
+{
+	return mk_json_bool(mk_json_get(r->command, "for_account"), false) &&
+	       ((mk_str_eqz(r->segment[0], "accounts") && mk_str_eqz(r->segment[1], "{user}")) ||
+	        mk_streq(command_name(r->command), "upload slot"));
+}
+
+/* ---- the document ----------------------------------------------------------------------------- */
+
+/* What the plugin events posts. */
+static void add_webhook(struct mk_arena *a, struct mk_json *webhooks, const struct shape *shape)
+{
+	static const char *const headers[] = { "webhook-id", "webhook-timestamp", "webhook-signature" };
+	struct mk_json *op = object_in(object_in(webhooks, shape->name), "post");
+	struct mk_json *params = in(op, "parameters", mk_json_array()), *body = object_in(op, "requestBody");
+
+	in(op, "operationId", text(mk_arena_printf(a, "on%s", shape->name)));
+	in(op, "summary", text(shape->doc));
+	in(in(op, "tags", mk_json_array()), NULL, text("webhooks"));
+	in(op, "security", mk_json_array());
+	for (size_t k = 0; k < sizeof headers / sizeof *headers; k++) {
+		struct mk_json *p = in(params, NULL, mk_json_object());
+
+		in(p, "name", text(headers[k]));
+		in(p, "in", text("header"));
+		in(p, "description", text("As in Standard Webhooks."));
+		in(p, "schema", type_schema(a, "text"));
+	}
+	in(body, "required", mk_json_new_bool(true));
+	in(object_in(object_in(body, "content"), API_JSON), "schema", type_schema(a, shape->name));
+	in(object_in(object_in(op, "responses"), "2XX"), "description", text("The event was taken."));
+}
+
+static void add_named_shapes(struct mk_arena *a, struct mk_json *schemas, struct mk_json *webhooks)
+{
+	in(schemas, "ChatType", type_schema(a, "direct|group"));
+	for (const struct shape *s = shapes; s->name != NULL; s++) {
+		if (s->doc == NULL)
+			continue;
+		struct mk_json *schema = object_in(schemas, s->name);
+
+		in(schema, "type", text("object"));
+		in(schema, "description", text(s->doc));
+		add_shape(a, schema, s);
+		if (strstr(s->name, "Webhook") != NULL)
+			add_webhook(a, webhooks, s);
+	}
 }
 
 #define STRING "{\"type\":\"string\"}"
@@ -261,13 +403,13 @@ static const char components[] = "{\"securitySchemes\":{"
 	"\"responses\":{\"Problem\":{\"description\":\"Why it was not done.\",\"content\":{"
 	"\"application/problem+json\":{\"schema\":{\"$ref\":\"" PROBLEM_SCHEMA "\"}}}}}}";
 
-struct mk_str openapi_write(struct mk_arena *a, const struct table *t)
+struct mk_str openapi_write(struct mk_arena *a, const struct table *t, bool is_for_chat)
 {
 	struct mk_json *o = mk_json_object(), *info, *security, *paths, *shared = NULL;
 
 	in(o, "openapi", text("3.1.0"));
 	info = object_in(o, "info");
-	in(info, "title", text("Meerkat"));
+	in(info, "title", text(is_for_chat ? "Meerkat chat" : "Meerkat"));
 	in(info, "version", text(mk_server_version()));
 	in(info, "description", text("The commands of meerkatctl. x-meerkat-for tells who may run one: "
 		"administrators of the whole server, of a domain, or an account for itself."));
@@ -279,7 +421,9 @@ struct mk_str openapi_write(struct mk_arena *a, const struct table *t)
 	if (mk_json_read(mk_strz(components), NULL, &shared) < 0)
 		shared = mk_json_object();
 	in(o, "components", shared);
+	add_named_shapes(a, member(shared, "schemas"), object_in(o, "webhooks"));
 	for (uint32_t k = 0; k < t->n; k++)
-		add_operation(a, paths, member(shared, "schemas"), &t->route[k]);
+		if (!is_for_chat || is_for_apps(&t->route[k]))
+			add_operation(a, paths, member(shared, "schemas"), &t->route[k]);
 	return json_finish(a, &o);
 }

@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <strings.h>
 
+#include <meerkat/app_command.h>
 #include <meerkat/escape.h>
 #include <meerkat/rights.h>
 
@@ -248,6 +249,16 @@ static bool take_member(void *arg, const char *key, const struct mk_json *value)
 	return t->why == NULL;
 }
 
+const char *api_read_object(struct mk_arena *a, struct mk_str body, struct mk_json **out)
+{
+	if (mk_json_read(body, NULL, out) < 0)
+		return mk_arena_printf(a, "the body must be a JSON object: %s", mk_json_fault(a, body));
+	if (mk_json_type_of(*out) == MK_JSON_OBJECT)
+		return NULL;
+	mk_json_free(out);
+	return "the body must be a JSON object";
+}
+
 static const char *take_body(struct rest *x, struct mk_str body)
 {
 	struct taking t = { .x = x };
@@ -255,12 +266,8 @@ static const char *take_body(struct rest *x, struct mk_str body)
 
 	if (body.n == 0)
 		return NULL;
-	if (mk_json_read(body, NULL, &o) < 0 &&
-	    strstr(mk_arena_strndup(x->c.arena, body.p, body.n), "\\u0000") != NULL)
-		t.why = "the body must be a JSON object without the character U+0000";
-	else if (mk_json_type_of(o) != MK_JSON_OBJECT)
-		t.why = "the body must be a JSON object";
-	else
+	t.why = api_read_object(x->c.arena, body, &o);
+	if (t.why == NULL)
 		mk_json_each(o, take_member, &t);
 	mk_json_free(&o);
 	return t.why;
@@ -277,6 +284,8 @@ static void set_page(struct rest *x)
 	x->limit = mk_json_int(limit, PAGE);
 	if (mk_json_text(limit, NULL) != NULL)
 		mk_parse_int(mk_strz(mk_json_text(limit, "")), 1, INT64_MAX, &x->limit);
+	else if (limit == NULL && mk_json_get(x->args, "messages") != NULL)
+		x->has_pages = false;  /* that limits the page, and such a command tells if there are more */
 	else if (limit == NULL)
 		mk_json_put(x->args, "limit", mk_json_new_int(PAGE));
 }
@@ -438,8 +447,11 @@ static void with_table(struct mk_inst *i, const struct table *t, void *data)
 		problem(&x->c, 503, "try-again", "the server is stopping");
 		return;
 	}
-	if (x->n == 1 && mk_str_eqz(x->segment[0], "openapi.json") && method == MK_HTTP_GET) {
-		api_answer(&x->c, 200, API_JSON, openapi_write(x->c.arena, t));
+	const bool is_for_chat = mk_str_eqz(x->segment[0], "openapi-chat.json");
+
+	if (x->n == 1 && (is_for_chat || mk_str_eqz(x->segment[0], "openapi.json")) &&
+	    method == MK_HTTP_GET) {
+		api_answer(&x->c, 200, API_JSON, openapi_write(x->c.arena, t, is_for_chat));
 		return;
 	}
 	x->route = find(x, t, method, &methods);

@@ -15,6 +15,9 @@ MK_BEGIN_DECLS
 #define MK_ARG_OBJECT (MK_ARG_FILE_NEW + 1)
 #define MK_ARG_LIST (MK_ARG_FILE_NEW + 2)
 
+/* Where and why mk_json_read refuses this text, as "line 1, column 7: ...", in a. NULL if it does not. */
+MK_API const char *mk_json_fault(struct mk_arena *a, struct mk_str text);
+
 /* For mk_command.who: the log has no line when an account runs the command for itself. */
 #define MK_CMD_UNLOGGED_FOR_ACCOUNT 0x10000u
 /*

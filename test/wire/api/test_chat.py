@@ -413,7 +413,7 @@ def test_meerkatctl_and_openapi(s, two):
     # Without this, generators make the type of an empty object.
     assert fields["data"]["additionalProperties"] is True
     answers = document["components"]["schemas"]
-    assert answers["chat_history_item"]["properties"]["data"]["additionalProperties"] is True
+    assert answers["Entry"]["properties"]["data"]["additionalProperties"] is True
 
 
 def test_a_missing_plugin_is_named(site):

@@ -98,6 +98,7 @@ def test_a_page_is_asked_for_by_its_messages(s: Any) -> None:
     texts, entries, after = page("messages=2")
     assert (texts, entries) == (["c", "b"], 114)
     assert page("messages=2&after=" + after)[::2] == (["a"], None)
+    assert page("messages=9")[::2] == (["c", "b", "a"], None)
     assert page("messages=2&order=oldest")[0] == ["a", "b"]
     assert page("messages=2&limit=5")[:2] == (["c"], 5)
     assert [alice("GET", path + "messages=" + n)[0] for n in ("0", "101", "x")] == [400] * 3
