@@ -51,6 +51,11 @@ static int64_t version_after(const struct room *before)
 	return before != NULL && version <= before->version ? before->version + 1 : version;
 }
 
+static bool lacks_self_service(const struct light_conf *c, const struct wish *w)
+{
+	return !c->self_service && w->by != NULL && !w->is_by_backend;
+}
+
 /* ---- the limit on a user's rooms ----------------------------------------------------- */
 
 /* At the service of the account's own domain. */
@@ -204,6 +209,9 @@ static int create(struct mk_inst *i, struct mk_store *st, struct mk_arena *a, co
 	err = drop_unwilling(i, st, w, &o->changes);
 	if (err < 0)
 		return err;
+	if (w->must_add && o->changes.n != w->affs.n)
+		return refuse(o, MK_ERR_BAD_REQUEST,
+			"A member is in too many rooms, or has blocked this one or its owner");
 	add_creator(c, w, &o->changes);
 	why = affs_settle(&nobody, &o->changes, &rules, version, &after);
 	if (why != NULL) {
@@ -253,6 +261,14 @@ static bool may_change(const struct wish *w, const struct affs *changes, bool al
 	return true;
 }
 
+static bool adds_somebody(const struct affs *changes)
+{
+	for (uint32_t k = 0; k < changes->n; k++)
+		if (changes->v[k].was == AFF_NONE && changes->v[k].is != AFF_NONE)
+			return true;
+	return false;
+}
+
 static int affiliate(struct mk_inst *i, struct mk_store *st, const struct wish *w, enum aff by,
 	struct outcome *o)
 {
@@ -271,6 +287,8 @@ static int affiliate(struct mk_inst *i, struct mk_store *st, const struct wish *
 		why = "The request would change nothing";
 	if (why != NULL)
 		return refuse(o, MK_ERR_BAD_REQUEST, why);
+	if (lacks_self_service(c, w) && adds_somebody(&o->changes))
+		return refuse(o, MK_ERR_NOT_ALLOWED, "Users can't add people here");
 	err = drop_unwilling(i, st, w, &o->changes);
 	if (err < 0)
 		return err;
@@ -308,7 +326,9 @@ static int attempt(struct mk_inst *i, struct mk_store *st, struct mk_arena *a, c
 	affs_copy(&o->changes, &w->affs);
 	if (w->what != CREATE && w->by != NULL)
 		by = o->before != NULL ? affs_of(&o->before->occupants, w->by) : AFF_NONE;
-	if (w->what == CREATE)
+	if (w->what == CREATE && lacks_self_service(mk_inst_conf(i), w))
+		err = refuse(o, MK_ERR_NOT_ALLOWED, "Users can't create rooms here");
+	else if (w->what == CREATE)
 		err = o->before == NULL ? create(i, st, a, w, o)
 			: refuse(o, MK_ERR_CONFLICT, "A room has this address already");
 	else if (o->before == NULL || by == AFF_NONE)

@@ -6,7 +6,7 @@
 #include <ctype.h>
 #include <stdlib.h>
 
-enum { LONGEST = 4096 };               /* of a value, in bytes                  */
+#include "../lib/command-results/json_command.h"
 
 static const struct mk_conf_item field_items[] = {
 	MK_CONF_E(struct field, type, "text", FIELD_TYPES, "What its values are."),
@@ -19,6 +19,7 @@ static const struct mk_conf_item field_items[] = {
 const struct mk_conf_schema field_schema = MK_CONF_SCHEMA(struct field, field_items);
 
 static const struct field untitled = { .dflt = "Untitled" }, empty = { .dflt = "" };
+static const struct field app_data = { .type = FIELD_OBJECT, .dflt = "" };
 static const struct mk_conf_entry usual[] = { { "roomname", &untitled }, { "subject", &empty } };
 static const struct mk_conf_map usual_fields = { usual, 2 };
 
@@ -57,9 +58,10 @@ bool field_value_ok(const struct field *f, struct mk_str value)
 	case FIELD_INTEGER: return mk_parse_int(value, INT64_MIN, INT64_MAX, &n) == 0;
 	case FIELD_NUMBER: return is_number(value);
 	case FIELD_BOOLEAN: return mk_str_eqz(value, "true") || mk_str_eqz(value, "false");
+	case FIELD_OBJECT: return value.n == 0 || (value.n <= FIELD_BYTES && is_json_object(value));
 	case FIELD_TEXT: break;
 	}
-	return value.n <= LONGEST;
+	return value.n <= FIELD_BYTES;
 }
 
 static const struct field *find(const struct mk_conf_map *fields, const char *name)
@@ -67,7 +69,7 @@ static const struct field *find(const struct mk_conf_map *fields, const char *na
 	for (uint32_t k = 0; k < fields->n; k++)
 		if (strcmp(fields->v[k].name, name) == 0)
 			return fields->v[k].values;
-	return NULL;
+	return strcmp(name, "data") == 0 ? &app_data : NULL;
 }
 
 static struct mk_str value_of(const struct field *f, const struct mk_elem *stored, const char *name)
@@ -91,9 +93,13 @@ struct mk_str config_value(const struct mk_conf_map *fields, const struct mk_ele
 
 void config_write(const struct mk_conf_map *fields, const struct mk_elem *stored, struct mk_elem *to)
 {
+	const struct mk_str data = config_value(fields, stored, "data");
+
 	for (uint32_t k = 0; k < fields->n; k++)
 		mk_elem_add_text(to, fields->v[k].name, NULL,
 			value_of(fields->v[k].values, stored, fields->v[k].name));
+	if (data.n != 0 && find(fields, "data") == &app_data)
+		mk_elem_add_text(to, "data", NULL, data);
 }
 
 bool config_allows(const struct mk_conf_map *fields, const struct mk_elem *stored,

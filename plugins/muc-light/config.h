@@ -2,6 +2,7 @@
  * muc-light/config.h - the configuration of a room: fields that the operator has chosen
  *
  * A room stores, as one element, the fields that somebody has set. The others have their defaults.
+ * Unless the operator has a field `data`, there is one for a JSON object, which is shown only while it is set.
  */
 #ifndef LIGHT_CONFIG_H
 #define LIGHT_CONFIG_H
@@ -11,8 +12,10 @@
 
 #define NS_CONFIG "urn:xmpp:muclight:0#configuration"
 
-enum field_type { FIELD_TEXT, FIELD_INTEGER, FIELD_NUMBER, FIELD_BOOLEAN };
-#define FIELD_TYPES "text|integer|number|boolean"
+#define FIELD_BYTES 4096               /* of a value                            */
+
+enum field_type { FIELD_TEXT, FIELD_INTEGER, FIELD_NUMBER, FIELD_BOOLEAN, FIELD_OBJECT };
+#define FIELD_TYPES "text|integer|number|boolean"      /* those that operators can choose */
 /* The service setting that a field overrides for its room. */
 enum field_means { MEANS_NOTHING, MEANS_ALL_CAN_INVITE, MEANS_ALL_CAN_CONFIGURE };
 #define FIELD_MEANS "nothing|all_can_invite|all_can_configure"

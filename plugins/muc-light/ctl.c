@@ -6,6 +6,8 @@
  */
 #include "light.h"
 #include "../lib/command-results/command_results.h"
+#include "../lib/command-results/json_command.h"
+#include "../lib/json-members/json_members.h"
 #include "workarounds.h"
 
 #include <meerkat/address_state.h>
@@ -118,6 +120,20 @@ static bool is_removal(const struct wish *w)
 	return w->what == DESTROY || (w->what == AFFILIATE && w->affs.v[0].is == AFF_NONE);
 }
 
+static uint64_t sender_of(const struct mk_cmd *c, const struct wish *w)
+{
+	const struct mk_jid *account = mk_cmd_asked_by(c)->account;
+
+	return mk_jid_hash(account != NULL ? account : w->room);
+}
+
+/* Each member gets a notice, so a change counts as a message. */
+static int admit(struct mk_cmd *c, const struct wish *w)
+{
+	return is_removal(w) || mk_admit_input(sender_of(c, w), 0, true) ? 0
+		: mk_cmd_fail(c, -MK_EAGAIN, "storage is too far behind; try again later");
+}
+
 /* Takes w. */
 static int wanted(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, struct wish *w)
 {
@@ -129,22 +145,19 @@ static int wanted(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, stru
 	struct outcome o;
 	int err;
 
-	if (mk_jid_local(w->room).n == 0 || !mk_jid_is_bare(w->room) || !mk_claim_is_of(i, w->room)) {
+	if (mk_jid_local(w->room).n == 0 || !mk_jid_is_bare(w->room) || !mk_claim_is_of(i, w->room))
 		err = mk_cmd_fail(c, -MK_EJID, "%s is not the address of such a room here",
 			mk_jid_full(w->room));
+	else
+		err = admit(c, w);
+	if (err < 0) {
 		wish_clear(w);
 		return err;
 	}
-	/* Each member gets a notice, so a change counts as a message. */
 	const struct mk_jid *account = mk_cmd_asked_by(c)->account;
-	const uint64_t sender = mk_jid_hash(account != NULL ? account : w->room);
+	const uint64_t previous = account != NULL ? mk_charge_to(sender_of(c, w)) : 0;
 
-	if (!is_removal(w) && !mk_admit_input(sender, 0, true)) {
-		wish_clear(w);
-		return mk_cmd_fail(c, -MK_EAGAIN, "storage is too far behind; try again later");
-	}
-	const uint64_t previous = account != NULL ? mk_charge_to(sender) : 0;
-
+	w->is_by_backend = account == NULL;
 	err = change_from_job(i, st, w, &o);
 	if (account != NULL)
 		mk_charge_to(previous);
@@ -242,6 +255,46 @@ static struct mk_elem *read_fields(const struct mk_inst *i, struct mk_cmd *c, st
 		words += n + (words[n] == '\n');
 	}
 	return *err == 0 && mk_elem_first(e) != NULL ? e : NULL;
+}
+
+#define DETAILS_ARGS { "name", MK_ARG_TEXT | MK_ARG_PRIVATE, true, "the room's title" }, \
+	{ "data", MK_ARG_OBJECT | MK_ARG_PRIVATE, true, "a JSON object of the app's own, of up to 4 KB" }
+
+/* Puts those arguments into w->config, which may stay empty. */
+static int read_details(struct mk_cmd *c, struct mk_store *st, struct wish *w)
+{
+	struct mk_elem *e = mk_elem_new(mk_store_arena(st), "configuration", NS_CONFIG);
+	const char *name, *data;
+	int err = cmd_arg_text(c, "name", FIELD_BYTES, &name);
+
+	if (err < 0 || (err = cmd_arg_object(c, mk_store_arena(st), "data", FIELD_BYTES, &data)) < 0)
+		return err;
+	if (name != NULL)
+		mk_elem_add_text(e, "roomname", NULL, mk_strz(name));
+	if (data != NULL)
+		mk_elem_add_text(e, "data", NULL, mk_strz(data));
+	w->config = e;
+	return 0;
+}
+
+/* by is NULL for an administrator. */
+static int change_details(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, const struct mk_jid *by)
+{
+	struct wish w = { .what = CONFIGURE };
+	const int err = read_details(c, st, &w);
+
+	if (err < 0)
+		return err;
+	w.room = mk_jid_ref(mk_cmd_arg_jid(c, "room"));
+	w.by = by != NULL ? mk_jid_to_bare(by) : NULL;
+	return wanted(i, c, st, &w);
+}
+
+static struct mk_str field_of(const struct mk_inst *i, const struct room *r, const char *name)
+{
+	const struct light_conf *conf = mk_inst_conf(i);
+
+	return config_value(config_fields(&conf->fields), r->config, name);
 }
 
 /* Tells c if there are rooms behind the last one of its page. */
@@ -353,28 +406,36 @@ COMMAND_AT(MK_CMD_THIS_REGION, count, "muc-light count", "GET /domains/{domain}/
 	return err < 0 ? cmd_storage_error(c, err) : 0;
 }
 
+#define INFO "room, name, members:int, version:int, subject, data:object"
+
 static const struct mk_arg room_args[] = { ROOM_ARG, { 0 } };
 COMMAND(info, "muc-light info", "GET /light-rooms/{room}",
-	"Shows a room: its version, and the number of its members.", room_args,
-	.result = "room, name, members:int, version:int, subject")
+	"Shows a room: its title, its data, its version, and the number of its members.", room_args,
+	.result = INFO)
 {
-	const struct light_conf *conf = mk_inst_conf(i);
-	struct mk_str name, subject;
 	int err;
 	struct room *r = read_room(c, st, &err);
 
 	if (r == NULL)
 		return err;
-	name = config_value(config_fields(&conf->fields), r->config, "roomname");
-	mk_cmd_str(c, "room", mk_jid_full(r->jid));
-	mk_cmd_str(c, "name", mk_arena_strndup(mk_store_arena(st), name.n != 0 ? name.p : "", name.n));
-	mk_cmd_int(c, "members", r->occupants.n);
-	mk_cmd_int(c, "version", r->version);
-	subject = config_value(config_fields(&conf->fields), r->config, "subject");
-	mk_cmd_str(c, "subject",
-		subject.p != NULL ? mk_arena_strndup(mk_store_arena(st), subject.p, subject.n) : NULL);
+	const struct mk_str subject = field_of(i, r, "subject");
+	struct mk_json *fields = mk_json_object();
+
+	json_put_text(fields, "room", mk_jid_full(r->jid));
+	json_put_str(fields, "name", field_of(i, r, "roomname"));
+	mk_json_put(fields, "members", mk_json_new_int(r->occupants.n));
+	mk_json_put(fields, "version", mk_json_new_int(r->version));
+	mk_json_put(fields, "subject", subject.p != NULL ? mk_json_new_text(subject) : mk_json_new_null());
+	mk_json_put(fields, "data", json_object_in(field_of(i, r, "data")));
 	room_unref(&r);
-	return 0;
+	return cmd_record(c, fields);
+}
+
+static const struct mk_arg set_args[] = { ROOM_ARG, DETAILS_ARGS, { 0 } };
+COMMAND(set, "muc-light set", "PATCH /light-rooms/{room}", "Changes a room's title, or replaces its data.",
+	set_args, .result = NULL)
+{
+	return change_details(i, c, st, NULL);
 }
 
 /* Whoever got an unused name later would be a member. */
@@ -489,11 +550,13 @@ static const struct mk_arg destroy_args[] = { ROOM_ARG,
 	{ "dry-run", MK_ARG_FLAG, true, "only show the room" }, { 0 } };
 COMMAND(destroy, "muc-light destroy", "DELETE /light-rooms/{room}",
 	"Destroys a room and its archive. Members keep their copies of its messages until 'mam purge'.",
-	destroy_args, .result = "room, name, members:int, version:int, subject")
+	destroy_args, .result = INFO)
 {
+	if (mk_cmd_flag(c, "dry-run"))
+		return run_info(i, c, st);
 	struct wish w = wish_of(c, DESTROY);
 
-	return mk_cmd_flag(c, "dry-run") ? run_info(i, c, st) : wanted(i, c, st, &w);
+	return wanted(i, c, st, &w);
 }
 
 #define ID_ARG { "id", MK_ARG_TEXT, false, "the message's id in the room" }
@@ -516,6 +579,12 @@ COMMAND(delete, "muc-light delete-message", "DELETE /light-rooms/{room}/messages
 /* The room comes first, so that the command runs at its home. */
 #define MEMBER_ARGS { "room", MK_ARG_JID | MK_ARG_ANYBODY, false, "the room's address" }, \
 	{ "user", MK_ARG_JID, false, "the bare JID of a member" }
+
+/* A room must not write to itself. */
+static bool is_user(struct mk_inst *i, const struct mk_jid *j)
+{
+	return mk_jid_local(j).n != 0 && mk_jid_is_bare(j) && !mk_claim_is_of(i, j);
+}
 
 /* Whether the asker may learn that a room exists which the user is not in. */
 static bool may_know(struct mk_inst *i, const struct mk_cmd *c)
@@ -542,17 +611,122 @@ static struct room *read_own_room(struct mk_inst *i, struct mk_cmd *c, struct mk
 
 static const struct mk_arg member_args[] = { MEMBER_ARGS, { 0 } };
 MEMBER_COMMAND(member, "muc-light member", "GET /accounts/{user}/light-rooms/{room}",
-	"Tells what a user is in a room. It fails if the user is not in it.", member_args,
-	.result = "affiliation")
+	"Tells what a user is in a room, and its title and data. It fails if the user is not in it.",
+	member_args, .result = "affiliation, name, data:object")
 {
 	int err;
 	struct room *r = read_own_room(i, c, st, &err);
 
 	if (r == NULL)
 		return err;
-	mk_cmd_str(c, "affiliation", aff_name(affs_of(&r->occupants, mk_cmd_arg_jid(c, "user"))));
+	struct mk_json *fields = mk_json_object();
+
+	json_put_text(fields, "affiliation", aff_name(affs_of(&r->occupants, mk_cmd_arg_jid(c, "user"))));
+	json_put_str(fields, "name", field_of(i, r, "roomname"));
+	mk_json_put(fields, "data", json_object_in(field_of(i, r, "data")));
 	room_unref(&r);
-	return 0;
+	return cmd_record(c, fields);
+}
+
+static const struct mk_arg change_args[] = { MEMBER_ARGS, DETAILS_ARGS, { 0 } };
+MEMBER_COMMAND(change, "muc-light change", "PATCH /accounts/{user}/light-rooms/{room}",
+	"Lets a member change a room's title, or replace its data, as far as the room allows it.",
+	change_args, .result = NULL)
+{
+	int err;
+	struct room *r = read_own_room(i, c, st, &err);
+
+	if (r == NULL)
+		return err;
+	room_unref(&r);
+	return change_details(i, c, st, mk_cmd_arg_jid(c, "user"));
+}
+
+/* The creator may be among them. Only an administrator learns that a name has no account. */
+static int add_first_member(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, const char *address,
+	struct wish *w)
+{
+	struct mk_jid *user = NULL;
+	int err = 0;
+
+	if (mk_jid_parsez(address, &user) < 0 || !is_user(i, user))
+		err = mk_cmd_fail(c, -MK_EJID, "'members' must have only the bare addresses of users");
+	else if (w->must_add)
+		err = check_member(c, st, user);
+	if (err == 0 && !mk_jid_eq(user, w->by))
+		affs_add(&w->affs, user, AFF_MEMBER, 0);
+	mk_jid_unref(&user);
+	return err;
+}
+
+static int read_first_members(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, struct wish *w)
+{
+	const struct light_conf *conf = mk_inst_conf(i);
+	const char *text = mk_cmd_arg(c, "members");
+	struct mk_json *list = NULL;
+	int err = 0;
+
+	if (text == NULL)
+		return 0;
+	if (mk_json_read(mk_strz(text), NULL, &list) < 0 || mk_json_type_of(list) != MK_JSON_ARRAY)
+		err = mk_cmd_fail(c, -MK_EINVAL, "'members' must be a JSON array");
+	else if (mk_json_count(list) > (size_t)conf->max_occupants)
+		err = mk_cmd_fail(c, -MK_ELIMIT, "a room has at most %d members", (int)conf->max_occupants);
+	for (size_t k = 0; err == 0 && k < mk_json_count(list); k++)
+		err = add_first_member(i, c, st, mk_json_text(mk_json_at(list, k), ""), w);
+	mk_json_free(&list);
+	return err;
+}
+
+/* At the service of the creator's domain. */
+static int choose_address(struct mk_inst *i, struct mk_cmd *c, struct wish *w)
+{
+	const struct light_conf *conf = mk_inst_conf(i);
+	const char *id = mk_cmd_arg(c, "id");
+	struct mk_jid *service = NULL;
+	char token[40];
+	int err = mk_claim_address(conf->host, mk_jid_domain(w->by), &service);
+
+	mk_token(token, sizeof token, 16);
+	if (err == 0)
+		err = mk_jid_make(mk_strz(id != NULL ? id : token), mk_jid_domain(service), MK_STR_NONE,
+			&w->room);
+	mk_jid_unref(&service);
+	return err == 0 && mk_jid_local(w->room).n != 0 ? 0
+		: mk_cmd_fail(c, -MK_EJID, "'id' can't stand before the '@' of an address");
+}
+
+static const struct mk_arg start_args[] = {
+	{ "user", MK_ARG_JID, false, "the bare JID of the account" }, DETAILS_ARGS,
+	{ "members", MK_ARG_LIST | MK_ARG_PRIVATE, true, "the bare JIDs of the other members" },
+	{ "id", MK_ARG_TEXT, true, "the part of its address before the '@' (random)" }, { 0 } };
+COMMAND_FOR(MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT, MK_CMD_THIS_REGION, start, "muc-light start",
+	"POST /accounts/{user}/light-rooms", "Creates a room that an account owns, with its first members.",
+	start_args, .result = "room")
+{
+	const struct mk_jid *user = mk_cmd_arg_account(c, "user", st);
+
+	if (user == NULL)
+		return -MK_EINVAL;
+	const bool is_backend = mk_cmd_asked_by(c)->account == NULL;
+	struct wish w = { .what = CREATE, .by = mk_jid_ref(user), .must_add = is_backend };
+	int err = choose_address(i, c, &w);
+
+	if (err < 0 || mk_cmd_pass_on(c, st, is_backend ? w.room : user) ||
+	    (err = read_details(c, st, &w)) < 0 || (err = read_first_members(i, c, st, &w)) < 0)
+		goto end;
+	if (is_backend) {
+		const char *room = mk_arena_strdup(mk_store_arena(st), mk_jid_full(w.room));
+
+		if ((err = wanted(i, c, st, &w)) == 0)
+			mk_cmd_str(c, "room", room);
+		return err;
+	}
+	if ((err = admit(c, &w)) == 0)
+		err = start_as_user(i, c, &w);
+end:
+	wish_clear(&w);
+	return err;
 }
 
 static const struct mk_arg joined_args[] = {
@@ -618,7 +792,7 @@ MEMBER_COMMAND(invite, "muc-light invite", "POST /accounts/{user}/light-rooms/{r
 	bool is_in;
 	int err;
 
-	if (mk_jid_local(guest).n == 0 || !mk_jid_is_bare(guest) || mk_claim_is_of(i, guest))
+	if (!is_user(i, guest))
 		return mk_cmd_fail(c, -MK_EJID, "%s is not the address of a user", mk_jid_full(guest));
 	r = read_own_room(i, c, st, &err);
 	if (r == NULL)
@@ -659,4 +833,5 @@ MEMBER_COMMAND(configure, "muc-light configure", "PATCH /accounts/{user}/light-r
 const struct mk_command *const light_commands[] = { &command_list, &command_count, &command_member,
 	&command_invite, &command_configure, &command_info, &command_affiliation,
 	&command_config, &command_create, &command_destroy, &command_delete, &command_joined,
-	&command_members, &command_leave, &command_moderate, NULL };
+	&command_members, &command_leave, &command_moderate, &command_set, &command_change, &command_start,
+	NULL };

@@ -16,6 +16,7 @@
  * portable.c   import of rooms
  * roster.c     a user's rooms in his roster
  * ctl.c        commands for operators; accounts that are removed
+ * start.c      a user creates a room by a command
  *
  * All of a room is in storage. The copy in memory is immutable: a change makes a new one. So a job,
  * or another node, can change a room without asking its home, which then forgets its copy.
@@ -43,7 +44,7 @@ struct light_conf {
 	const char *host, *name;
 	struct mk_conf_map fields;     /* of struct field                       */
 	bool equal_occupants, allow_multiple_owners, promote_on_last_owner_leave;
-	bool all_can_configure, all_can_invite;
+	bool all_can_configure, all_can_invite, self_service;
 	bool blocking, rooms_in_rosters, is_logged;
 	int64_t rooms_per_user, max_occupants, rooms_per_page, message_rate, hibernate;
 };
@@ -111,7 +112,8 @@ struct wish {
 	const struct mk_elem *config;  /* CREATE: or NULL; CONFIGURE            */
 	struct affs affs;              /* CREATE, AFFILIATE: the requested affiliations */
 	bool is_by_api;                /* CREATE: no XMPP client has asked      */
-	bool must_add;                 /* AFFILIATE: fail if its one user is left out */
+	bool is_by_backend;            /* an administrator acts in the name of `by` */
+	bool must_add;                 /* fail if one of its users is left out  */
 	bool is_account_removal;       /* AFFILIATE: why its one user leaves    */
 };
 void wish_clear(struct wish *w);
@@ -217,6 +219,11 @@ enum mk_verdict message_handle(struct mk_inst *i, struct room *r, struct mk_ev_s
 
 /* In a command: deletes the message that its argument `id` names. Takes r. */
 int moderate(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, struct room *r);
+
+/* ---- start.c ------------------------------------------------------------------------- */
+
+/* In a command at the home of w->by: asks for the new room w, and answers with its address. */
+int start_as_user(struct mk_inst *i, struct mk_cmd *c, const struct wish *w);
 
 /* ---- post.c -------------------------------------------------------------------------- */
 

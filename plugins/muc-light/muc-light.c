@@ -16,7 +16,11 @@ static const struct mk_conf_item items[] = {
 		"which they were created.", NULL },
 	MK_CONF_STR(struct light_conf, name, "MUC Light", "Name of the service."),
 	MK_CONF_ENTRIES(struct light_conf, fields, &field_schema,
-		"What can be configured in a room. Without this: roomname (\"Untitled\") and subject."),
+		"What can be configured in a room. Without this: roomname (\"Untitled\") and subject. "
+		"Unless it names a field data, that is a JSON object of the app's own."),
+	MK_CONF_B(struct light_conf, self_service, "yes",
+		"Lets users create rooms and add people. Otherwise only administrators do, by commands; "
+		"owners keep their other rights."),
 	MK_CONF_B(struct light_conf, equal_occupants, "no",
 		"Rooms have no owners: their creators are members, too."),
 	MK_CONF_B(struct light_conf, allow_multiple_owners, "no",

@@ -38,7 +38,7 @@ OUTSIDE = {"filter": {"url": "http://127.0.0.1:9/"}}
 
 SHIPPED = {"roster.versioning", "mam.retention", "push.standby", "upload.url"}
 ANY_KIND = {"http-api.accounts", "invite.page", "names.resolver"}
-POLICY = {"basic": set(), "app": ANY_KIND,
+POLICY = {"basic": set(), "app": ANY_KIND | {"muc-light.self_service"},
           "family": ANY_KIND | {"groups.admin_as_owner", "mam.user_deletion"},
           "company": ANY_KIND | {"register.removal", "s2s.allow"}}
 

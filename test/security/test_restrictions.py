@@ -44,9 +44,10 @@ RESTRICTIONS = [
     ("muc", {"max_rooms": 1}, ["create a second room"]),
     ("muc", {"max_message": "1KB"}, ["speak in a room"]),
     ("muc-light", {"rooms_per_user": 1}, ["create a second group"]),
+    ("muc-light", {"self_service": False}, ["create a second group", "add to a group"]),
     ("muc-light", {"all_can_invite": False}, ["add to a group"]),
     ("muc-light", {"max_occupants": 2}, ["add to a group"]),
-    ("muc-light", {"all_can_configure": False}, ["rename a group"]),
+    ("muc-light", {"all_can_configure": False}, ["rename a group", "change a group's data"]),
     ("roster", {"max_items": 1}, ["add a second contact"]),
     ("private", {"max_elements": 1}, ["store a second element"]),
     ("isolation", {}, [*ELSEWHERE, "write to another domain", "create a group in another domain"]),
@@ -57,7 +58,7 @@ RESTRICTIONS = [
     ("firewall", wall("from-client", "conference." + mk.server.OTHER), ELSEWHERE),
     ("firewall", wall("to-service", "conference." + mk.server.OTHER), ELSEWHERE),
     ("firewall", wall("from-client", "muclight." + mk.server.DOMAIN),
-     ["create a second group", "add to a group", "rename a group"]),
+     ["create a second group", "add to a group", "rename a group", "change a group's data"]),
 ]
 # To stop one of these is the way to lift its restrictions.
 FILTERS = {"firewall", "isolation"}
@@ -168,7 +169,8 @@ def test_one_length_of_passwords_holds_on_each_way(site, settings, plugin, state
 def test_a_rate_of_the_firewall_counts_all_ways_together(site):
     rule = {"payload": [LIGHT + "#create"], "action": "limit", "rate": 2, "period": "1h"}
     running = site.configure({"firewall": {"rules": {"groups": rule}}}, None, "running")
-    assert list(site.attempts("create a second group", running).values()) == [True, True, False]
+    assert site.attempts("create a second group", running) == {
+        "xmpp": True, "rest": True, "page": False, "graphql": False, "client-api": False}
 
 
 def test_a_rule_for_clients_does_not_bind_an_administrator(site):

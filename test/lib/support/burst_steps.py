@@ -148,6 +148,8 @@ FAMILIES: dict[str, list[Any]] = {
                   Command("muc-light config", IN_LIGHT | {"fields": "roomname=a{k}"}),
                   Command("muc-light configure",
                           IN_LIGHT | {"user": "{room_owner}", "fields": "roomname=b{k}"}),
+                  Command("muc-light set", IN_LIGHT | {"name": "c{k}"}),
+                  Command("muc-light change", IN_LIGHT | {"user": "{room_owner}", "name": "d{k}"}),
                   query("{light}", LIGHT + "#configuration", "<roomname>{k}</roomname>", "{room_owner}"),
                   query("{light}", LIGHT + "#affiliations", "<user affiliation='none'>{other}</user>",
                         "{room_owner}"),

@@ -248,9 +248,10 @@ ACTS = {
         **by_command("POST", "/accounts/ME/rooms/IT/messages", lambda u: {"text": WORDS}),
         "graphql": lambda u: u.graphql('mutation { muc { sendMessageToRoom(room: "%s", body: "%s") } }',
                                        u.it, WORDS)}.items()}, a_seat),
-    "create a second group": Act("muc-light", "", {
+    "create a second group": Act("muc-light", "muc-light start", {
         "xmpp": lambda u: light.Room(new("light", "muclight." + u.domain)).set(
             u.client, "create", "") is None,
+        **by_command("POST", "/accounts/ME/light-rooms", lambda u: {}),
         "graphql": lambda u: u.graphql('mutation { muc_light { createRoom(mucDomain: "muclight.%s", '
                                        'name: "n", subject: "s") { jid } } }', u.domain),
         "client-api": lambda u: u.client_api("POST", "rooms", {"name": "n", "subject": "s"})}, a_light_room),
@@ -270,6 +271,9 @@ ACTS = {
                                        'name: "%s", subject: "s") { jid } } }', u.it, new("name")),
         "client-api": lambda u: u.client_api("PUT", "rooms/%s/config" % quote(u.it),
                                              {"name": new("name"), "subject": "s"})}, as_a_member),
+    "change a group's data": Act("muc-light", "muc-light change", {
+        "xmpp": lambda u: light.Room(u.it).set(u.client, "configuration", "<data>{}</data>") is None,
+        **by_command("PATCH", "/accounts/ME/light-rooms/IT", lambda u: {"data": {"a": 1}})}, as_a_member),
     "add a second contact": Act("roster", "", {
         "xmpp": add_contact,
         "graphql": lambda u: u.graphql('mutation { roster { addContact(contact: "%s") } }', guest(u)),

@@ -9,6 +9,7 @@ import pytest
 import mk
 from mk.api import Api, basic
 from mk.dqlite import eventually
+from mk.light import Room, change
 from support.chat import ROOT, App, Group, changes, listen
 
 
@@ -102,3 +103,118 @@ def test_a_page_is_asked_for_by_its_messages(s: Any) -> None:
     assert page("messages=2&order=oldest")[0] == ["a", "b"]
     assert page("messages=2&limit=5")[:2] == (["c"], 5)
     assert [alice("GET", path + "messages=" + n)[0] for n in ("0", "101", "x")] == [400] * 3
+
+
+# ---- creating a group, and its data ----
+
+def backend(s: Any, method: str, path: str, body: Any = None) -> tuple[int, Any]:
+    with Api(s.http, basic(*ROOT)) as api:
+        return api(method, "/api/v1" + path, body)
+
+
+def members_of(app: App, room: str) -> dict[str, str]:
+    return {row["jid"]: row["affiliation"] for row in app.ok("GET", "/light-rooms/%s/members" % room)["items"]}
+
+
+def fields_of(client: Any, room: str) -> dict[str, str]:
+    return {mk.name(e): e.text or "" for e in Room(room).get(client, "configuration")
+            if mk.name(e) != "version"}
+
+
+def site_with(make_server: Any, **settings: Any) -> Any:
+    return listen(make_server(changes(**{"muc-light": settings}), start=False)).start()
+
+
+@pytest.mark.parametrize("by", ["user", "backend"])
+def test_a_group_is_created_in_one_call(s: Any, connect: Any, by: str) -> None:
+    alice, bob = App(s), App(s)
+    caller = alice if by == "user" else App(s, alice.account, basic(*ROOT))
+    details = {"name": "Tea <&>", "data": {"order": 17, "tags": ["ü", None]}}
+    room = caller.ok("POST", "/light-rooms", details | {"members": [bob.jid.upper(), alice.jid]})["room"]
+    assert room.endswith("@muclight." + s.domain)
+    assert members_of(bob, room) == {alice.jid: "owner", bob.jid: "member"}
+    assert bob.ok("GET", "/light-rooms/" + room) == details | {"affiliation": "member"}
+    assert backend(s, "GET", "/light-rooms/" + room)[1].items() >= details.items()
+    assert fields_of(connect(bob.account, server=s), room)["data"] == '{"order":17,"tags":["ü",null]}'
+    eventually(lambda: room in bob.chats())
+    chosen = {"id": "chosen-by-" + by}
+    assert caller.ok("POST", "/light-rooms", chosen) == {"room": "%s@muclight.%s" % (chosen["id"], s.domain)}
+    assert caller("POST", "/light-rooms", chosen)[0] == 409
+
+
+def test_a_bad_group_is_not_created(s: Any) -> None:
+    alice, bob = App(s), App(s)
+    for caller in alice, App(s, alice.account, basic(*ROOT)):
+        for body in [{"members": "x"}, {"members": [7]}, {"members": [s.domain]}, {"id": "a@b"}, {"id": ""},
+                     {"members": [bob.jid + "/phone"]}, {"members": ["a@muclight." + s.domain]},
+                     {"members": [bob.jid] * 2}, {"data": [1]}, {"data": "{}"}, {"name": "a\x01"}]:
+            assert caller("POST", "/light-rooms", body)[0] == 400, body
+        for body in {"data": {"a": "x" * 4089}}, {"name": "x" * 4097}, {"members": [bob.jid] * 1001}:
+            assert caller("POST", "/light-rooms", body)[1]["code"] == "limit"
+    assert App(s, alice.account, bob.who)("POST", "/light-rooms", {})[0] == 403
+    assert alice.ok("GET", "/light-rooms")["items"] == []
+
+
+def test_only_the_backend_learns_who_can_t_be_added(s: Any) -> None:
+    alice, bob = App(s), App(s)
+    bob.ok("PUT", "/blocks/" + alice.jid)
+    path = "/accounts/%s/light-rooms" % alice.jid
+    assert [backend(s, "POST", path, {"members": [who]})[0] for who in (bob.jid, "nobody@" + s.domain)] == [
+        400, 404]
+    assert members_of(alice, alice.ok("POST", "/light-rooms", {"members": [bob.jid]})["room"]) == {
+        alice.jid: "owner"}
+
+
+def test_who_changes_the_title_and_the_data(s: Any, connect: Any) -> None:
+    alice, bob, stranger = App(s), App(s), App(s)
+    room = Group(s, alice, bob).jid
+    path, phone = "/light-rooms/" + room, connect(bob.account, server=s, presence="")
+    assert bob.ok("GET", path) == {"affiliation": "member", "name": "Untitled", "data": None}
+    assert fields_of(phone, room) == {"roomname": "Untitled", "subject": ""}
+    assert [app("PATCH", path, {"data": {}})[0] for app in (bob, stranger)] == [403, 404]
+    assert stranger("GET", path)[0] == 404 and alice("PATCH", path, {})[0] == 400
+    alice.ok("PATCH", path, {"name": "Tea", "data": {"a": "x" * 4088}})
+    notice = phone.expect("message")
+    while mk.child(notice, "x", "urn:xmpp:muclight:0#configuration") is None:
+        notice = phone.expect("message")
+    assert len(mk.text(change(notice, "configuration")[2], "data")) == 4096
+    assert backend(s, "PATCH", path, {"data": {"b": 2}})[0] == 204
+    assert bob.ok("GET", path) == {"affiliation": "member", "name": "Tea", "data": {"b": 2}}
+
+
+def test_the_data_by_xmpp(s: Any, connect: Any) -> None:
+    alice = App(s)
+    room, phone = Room(Group(s, alice).jid), connect(alice.account, server=s)
+    for text in "word", "[]", "{", '{"a": "%s"}' % ("x" * 4090):
+        assert room.set(phone, "configuration", "<data>%s</data>" % text) == ("modify", "bad-request")
+    assert room.set(phone, "configuration", '<data>{"a": 1}</data>') is None
+    assert alice.ok("GET", "/light-rooms/" + room.jid)["data"] == {"a": 1}
+    assert room.set(phone, "configuration", "<data/>") is None
+    assert "data" not in fields_of(phone, room.jid)
+
+
+def test_a_site_s_own_field_data_stays_what_it_is(make_server: Any, connect: Any) -> None:
+    s = site_with(make_server, fields={"roomname": {}, "data": {"default": "none"}})
+    alice = App(s)
+    room, phone = Room(Group(s, alice).jid), connect(alice.account, server=s)
+    assert [e.text for e in mk.children(room.get(phone, "configuration"), "data")] == ["none"]
+    assert room.set(phone, "configuration", "<data>word</data>") is None
+    assert alice.ok("GET", "/light-rooms/" + room.jid)["data"] is None
+    alice.ok("PATCH", "/light-rooms/" + room.jid, {"data": {"a": 1}})
+    assert alice.ok("GET", "/light-rooms/" + room.jid)["data"] == {"a": 1}
+
+
+def test_without_self_service_owners_keep_their_other_rights(make_server: Any, connect: Any) -> None:
+    s = site_with(make_server, self_service=False)
+    alice, bob, carol, dave = App(s), App(s), App(s), App(s)
+    for_alice, phone = App(s, alice.account, basic(*ROOT)), connect(alice.account, server=s)
+    room = Room(for_alice.ok("POST", "/light-rooms", {"members": [bob.jid]})["room"])
+    path, refused = "/light-rooms/" + room.jid, ("cancel", "not-allowed")
+    assert [alice("POST", "/light-rooms", {})[0], alice("POST", path + "/members", {"guest": dave.jid})[0]] == [
+        403, 403]
+    assert room.set(phone, "create") == Room("muclight." + s.domain).set(phone, "create") == refused
+    assert room.affect(phone, member=[dave]) == room.affect(phone, owner=[dave]) == refused
+    for_alice.ok("POST", path + "/members", {"guest": carol.jid})
+    alice.ok("PATCH", path, {"name": "Tea"})
+    assert room.affect(phone, none=[bob], owner=[carol]) is None
+    assert members_of(carol, room.jid) == {alice.jid: "member", carol.jid: "owner"}

@@ -53,6 +53,8 @@ FIRST = f"""
     muc create new@conference.{DOMAIN} {ANN}
     muc open {ANN} open@conference.{DOMAIN} --nick ann
     muc-light create new@muclight.{DOMAIN} {ANN}
+    muc-light set new@muclight.{DOMAIN} --name New
+    muc-light change new@muclight.{DOMAIN} {ANN} --name Newer
     group create {DOMAIN} new
     group add {DOMAIN} staff {HALL.jid}
     group add
