@@ -611,7 +611,8 @@ static void stop(struct mk_inst *i)
 
 static const char *const needs[] = { "stanza-id", "?svc:roster/1", NULL };
 static const char *const gives[] = { "svc:archive/1", NULL };
-static const struct mk_outline_item outline[] = { { "user_deletion", MK_OUTLINE_KEY, "mam" }, { 0 } };
+static const struct mk_outline_item outline[] = { { "user_deletion", MK_OUTLINE_KEY, "mam" },
+	{ "search", MK_OUTLINE_KEY, "mam" }, { 0 } };
 static const struct mk_checks checks = { .size = sizeof checks, .outline = outline };
 
 MK_PLUGIN(mam, "mam", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0", .license = "BSD-2-Clause",

@@ -93,12 +93,13 @@ def test_only_the_file_whose_options_change_is_generated_again(containers):
     family = generated(c)
     c.stop()
     c.start("serve", "--acme-directory", "https://127.0.0.1:1/", "--kind=family").ready()
-    assert generated(c).keys() == {"00-setup.yml", "00-acme.yml"}
+    assert generated(c).keys() == {"00-setup.yml", "00-acme.yml", "00-archive.yml"}
     assert generated(c)["00-setup.yml"] == family["00-setup.yml"]
     c.stop()
     c.start("serve", "--kind", "app", "--open", "rooms").ready()
-    (name, text), = generated(c).items()
-    assert name == "00-setup.yml" and "muc-light" in text and "removal: yes" not in text
+    assert generated(c).keys() == {"00-setup.yml", "00-archive.yml"}
+    text = generated(c)["00-setup.yml"]
+    assert "muc-light" in text and "removal: yes" not in text
 
 
 def test_setup_completes_the_running_server_and_its_changes_stay(containers):

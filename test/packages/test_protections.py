@@ -36,7 +36,7 @@ ADDED = {"register": None, "search": None, "auth-token": None, "invite": None, "
          "jwt": {"algorithm": "HS256", "secret": SECRET, "audience": "chat", "users": "existing"}}
 OUTSIDE = {"filter": {"url": "http://127.0.0.1:9/"}}
 
-SHIPPED = {"roster.versioning", "mam.retention", "push.standby", "upload.url"}
+SHIPPED = {"roster.versioning", "mam.retention", "mam.search", "push.standby", "upload.url"}
 ANY_KIND = {"http-api.accounts", "invite.page", "names.resolver"}
 POLICY = {"basic": set(), "app": ANY_KIND | {"muc-light.self_service"},
           "family": ANY_KIND | {"groups.admin_as_owner", "mam.user_deletion"},

@@ -65,10 +65,14 @@ static int reload(struct setup *s)
 {
 	json_t *answer = ask("reload", json_object());
 	bool is_quiet = s->is_new[SETUP_KIND] || s->is_new[SETUP_ACME] || s->is_new[SETUP_LOGINS] ||
-		s->opened != 0 || setup_has_arg(s, "refresh");
+		s->is_new[SETUP_ARCHIVE] || s->opened != 0 || setup_has_arg(s, "refresh");
 	int r = is_quiet && json_is_true(json_object_get(answer, "ok")) ? 0 : show(answer, false);
 
 	json_decref(answer);
+	/* The plugin reads that setting only when it starts. */
+	if (r == 0 && s->is_new[SETUP_ARCHIVE] &&
+	    !is_ok(ask("plugin reload", json_pack("{s:s}", "name", "mam"))))
+		puts("The search in messages begins with the server's next start.");
 	if (r != 0 && setup_undo(s)) {
 		json_decref(ask("reload", json_object()));
 		if (service_is_managed(s))

@@ -11,7 +11,7 @@
 
 /* The generated files of conf.d. Their names sort first, so the operator's files override them. */
 enum setup_file {
-	SETUP_KIND, SETUP_ACME, SETUP_TURN, SETUP_LOGINS,
+	SETUP_KIND, SETUP_ACME, SETUP_TURN, SETUP_LOGINS, SETUP_ARCHIVE,
 	/* The parts of a kind that widen access. One has a file of its own only if it is added later. */
 	SETUP_FEDERATION, SETUP_CONTACTS, SETUP_SEARCH, SETUP_SELF_SERVICE, SETUP_UPLOADS, SETUP_ROOMS,
 	SETUP_WEB,

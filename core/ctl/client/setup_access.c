@@ -18,7 +18,7 @@ static const struct {
 	[SETUP_SEARCH] = { "search", "users find each other by name" },
 	[SETUP_SELF_SERVICE] = { "self-service", "users change their passwords, and delete their own data" },
 	[SETUP_UPLOADS] = { "uploads", "users upload files; that also needs 'web'" },
-	[SETUP_ROOMS] = { "rooms", "users create MUC Light rooms" },
+	[SETUP_ROOMS] = { "rooms", "MUC Light groups, which your backend creates" },
 	[SETUP_WEB] = { "web", "the console, invitation pages and logins by HTTPS, from any address" },
 };
 

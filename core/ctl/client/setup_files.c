@@ -123,7 +123,7 @@ const char *setup_path(const struct setup *s, enum setup_file file, char path[PA
 {
 	static const char *const names[] = {
 		[SETUP_KIND] = "setup", [SETUP_ACME] = "acme", [SETUP_TURN] = "turn",
-		[SETUP_LOGINS] = "logins"
+		[SETUP_LOGINS] = "logins", [SETUP_ARCHIVE] = "archive"
 	};
 	const char *folder = outline_at(s, "folder", 0);
 

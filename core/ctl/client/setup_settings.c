@@ -377,6 +377,13 @@ static int put_calls(FILE *f, const struct setup *s)
 	return 0;
 }
 
+static int put_archive(FILE *f, const struct setup *s)
+{
+	begin_plugins(f, s);
+	fputs("      mam: { search: yes }            # doubles the space that messages take\n", f);
+	return 0;
+}
+
 /* ---- files --------------------------------------------------------------------------------- */
 
 #define HEADER "# Made by `meerkatctl setup`, which never changes it again.\n"
@@ -395,6 +402,7 @@ static const struct generator {
 		{ "logins", "logins-ca-file", "bind-dn", "base", "user-attribute", "client-id",
 			"user-domains" },
 		logins_put },
+	[SETUP_ARCHIVE] = { HEADER, "the search in messages", { NULL }, put_archive },
 };
 
 static int compare_options(const struct setup *s, const struct generator *g, const char *path)
@@ -479,8 +487,13 @@ static int generate_logins(struct setup *s)
 
 int setup_settings(struct setup *s)
 {
+	/* It would miss the messages of a site that has some, and take space that nobody has planned for. */
+	const bool gets_search = is_enabled(s, "mam", false) && !outline_has(s, "mam", "search") &&
+		!access_has_accounts(s, NULL);
 	int r = setup_has_arg(s, "kind") ? generate(s, SETUP_KIND) : 0;
 
+	if (r == 0 && gets_search)
+		r = generate(s, SETUP_ARCHIVE);
 	/* A family's contacts are a group, and no setting. */
 	for (enum setup_file part = SETUP_FIRST_PART; part < SETUP_FILES && r == 0; part++)
 		if ((s->opened & 1U << part) && setup_exists(s, SETUP_KIND) && !s->is_new[SETUP_KIND] &&

@@ -36,7 +36,7 @@ def generated(s):
 @pytest.mark.parametrize("kind,federates", [("team", True), ("app", False)])
 def test_it_ends_with_records_ports_and_one_invitation(s, kind, federates):
     assert "warning" not in s.setup(DOMAIN, "--kind", kind, "--resolver", "127.0.0.1")
-    assert generated(s) == ["00-setup.yml", "home.test.yml"]
+    assert generated(s) == ["00-archive.yml", "00-setup.yml", "home.test.yml"]
     s.start()
     before, said = s.files(), s.setup(DOMAIN)
     assert s.ctl("dns", "records", DOMAIN).stdout in said
@@ -71,6 +71,35 @@ def test_a_family_has_contacts_and_an_administrator_also_in_a_new_domain(s, conn
     os.remove(s.path("conf.d", DOMAIN + ".yml"))
     said = s.setup("new.test")
     assert "https://new.test/invite/" in said and "group 'everybody'" in said
+
+
+def searches(s, connect):
+    s.setup(DOMAIN, "alice", input="a long secret")
+    alice = connect(mk.Account("alice", DOMAIN, "a long secret"), server=s)
+    return "urn:xmpp:fulltext:0" in mk.to_str(alice.iq("get", "<query xmlns='%s'/>" % mk.NS.DISCO_INFO))
+
+
+@pytest.mark.parametrize("kind", [None, "basic", "family", "company", "app"])
+def test_a_new_site_can_search_its_messages(s, connect, kind):
+    s.setup(DOMAIN, *["--kind", kind] * (kind is not None))
+    assert searches(s.start(), connect)
+
+
+@pytest.mark.parametrize("has_accounts", [False, True])
+def test_a_running_site_gets_the_search_only_if_it_is_empty(s, connect, has_accounts):
+    s.setup(DOMAIN)
+    os.remove(s.path("conf.d", "00-archive.yml"))
+    s.start()
+    if has_accounts:
+        s.ctl("account", "register", "bob@" + DOMAIN, "a long secret")
+    s.setup(DOMAIN, "--kind", "app", "--resolver", "127.0.0.1")
+    assert searches(s, connect) != has_accounts
+
+
+def test_a_search_that_is_turned_off_stays_off(s, connect):
+    s.write(s.read("meerkat.yml").replace("mam: { ", "mam: { search: no, "), "meerkat.yml")
+    s.setup(DOMAIN, "--kind", "app")
+    assert not searches(s.start(), connect)
 
 
 def test_it_says_so_if_no_port_is_public(s):
