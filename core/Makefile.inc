@@ -36,6 +36,7 @@ pkgincludesvc_HEADERS = core/include/meerkat/svc/adhoc.h core/include/meerkat/sv
 	core/include/meerkat/svc/pubsub.h core/include/meerkat/svc/rooms.h \
 	core/include/meerkat/svc/self-service.h core/include/meerkat/svc/room-owners.h \
 	core/include/meerkat/svc/send-guard.h \
+	core/include/meerkat/svc/profiles.h \
 	core/include/meerkat/svc/roster-gained.h \
 	core/include/meerkat/svc/roster.h core/include/meerkat/svc/sm.h core/include/meerkat/svc/vcard.h
 

@@ -268,7 +268,8 @@ static const struct mk_arg_values values[] = {
 			MK_CMD_INLINE_FOR_ACCOUNT }
 #define IDS "client_id, id"
 
-COMMAND(list, "GET", "/chats", list_args, "[chat, type, unread:int, muted_until, archived:bool, last:object]",
+COMMAND(list, "GET", "/chats", list_args,
+	"[chat, type, unread:int, muted_until, archived:bool, last:object, name, picture]",
 	"Lists an account's chats, the latest first.");
 COMMAND(unread, "GET", "/unread", user_args, "chats:int, messages:int",
 	"Counts an account's unread messages, and the chats that have some.");

@@ -7,26 +7,26 @@
 #include "chat.h"
 
 #include <meerkat/svc/inbox.h>
+#include <meerkat/svc/profiles.h>
+
+/* The rows of a page, before they have their names. */
+struct page {
+	uint32_t n;
+	size_t bytes;
+	struct mk_jid *with[MK_PROFILES_BATCH];
+	struct mk_json *rows[MK_PROFILES_BATCH];
+	int64_t cursors[MK_PROFILES_BATCH];
+	bool is_full;
+};
 
 struct listing {
 	struct mk_inst *inst;
 	struct mk_store *st;
 	const struct mk_jid *account;
 	int64_t limit; /* 0: only count */
-	struct mk_json *rows;
-	size_t bytes;
-	int64_t next, chats, messages;
+	int64_t chats, messages;
+	struct page page;
 };
-
-static enum chat_type type_of(struct mk_inst *i, struct mk_str address)
-{
-	struct mk_jid *with = NULL;
-	const enum chat_type type = mk_jid_parse(address, &with) == 0 ? chat_type_of(i, with)
-								      : CHAT_UNSUPPORTED;
-
-	mk_jid_unref(&with);
-	return type;
-}
 
 static struct mk_json *row_of(const struct listing *l, const struct mk_inbox_entry *e, enum chat_type type)
 {
@@ -52,21 +52,58 @@ static struct mk_json *row_of(const struct listing *l, const struct mk_inbox_ent
 static bool add_chat(void *listing, const struct mk_inbox_entry *e)
 {
 	struct listing *l = listing;
-	const enum chat_type type = type_of(l->inst, e->with);
+	struct page *p = &l->page;
+	struct mk_jid *with = NULL;
+	const enum chat_type type = mk_jid_parse(e->with, &with) == 0 ? chat_type_of(l->inst, with)
+								      : CHAT_UNSUPPORTED;
 
-	if (type == CHAT_UNSUPPORTED)
+	if (type != CHAT_UNSUPPORTED) {
+		l->chats++;
+		l->messages += e->state.unread;
+	}
+	if (type == CHAT_UNSUPPORTED || l->limit == 0) {
+		mk_jid_unref(&with);
 		return true;
-	l->chats++;
-	l->messages += e->state.unread;
-	if (l->limit == 0)
-		return true;
-	struct mk_json *row = row_of(l, e, type);
+	}
+	p->with[p->n] = with;
+	p->rows[p->n] = row_of(l, e, type);
+	p->cursors[p->n] = e->state.latest;
+	p->bytes += mk_json_write(mk_store_arena(l->st), p->rows[p->n]).n;
+	p->n++;
+	p->is_full = p->n == l->limit || p->n == MK_PROFILES_BATCH || p->bytes >= PAGE_BYTES;
+	return !p->is_full;
+}
 
-	l->bytes += mk_json_write(mk_store_arena(l->st), row).n;
-	mk_json_put(l->rows, NULL, row);
-	if (l->chats == l->limit || l->bytes >= PAGE_BYTES)
-		l->next = e->state.latest;
-	return l->next == 0;
+/* The names take space too, so the page may end earlier. */
+static struct mk_json *named_rows(const struct listing *l)
+{
+	const struct page *p = &l->page;
+	struct mk_profile profiles[MK_PROFILES_BATCH] = { 0 };
+	size_t bytes = 0;
+	uint32_t n = 0;
+
+	for (uint32_t k = 0; k < p->n; k++)
+		profiles[k].jid = p->with[k];
+	if (mk_profiles_read(l->st, l->account, profiles, p->n) < 0)
+		return storage_failure();
+	struct mk_json *rows = mk_json_array();
+
+	for (; n < p->n && bytes < PAGE_BYTES; n++) {
+		put_text(p->rows[n], "name", profiles[n].name);
+		put_text(p->rows[n], "picture", profiles[n].picture);
+		bytes += mk_json_write(mk_store_arena(l->st), p->rows[n]).n;
+		mk_json_put(rows, NULL, mk_json_share(p->rows[n]));
+	}
+	return rows_of(rows, p->is_full || n < p->n ? p->cursors[n - 1] : 0);
+}
+
+static struct mk_json *counts_of(const struct listing *l)
+{
+	struct mk_json *counts = mk_json_object();
+
+	mk_json_put(counts, "chats", mk_json_new_int(l->chats));
+	mk_json_put(counts, "messages", mk_json_new_int(l->messages));
+	return record_of(counts);
 }
 
 struct mk_json *list_read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
@@ -80,16 +117,12 @@ struct mk_json *list_read(struct mk_inst *i, struct mk_store *st, const struct m
 
 	if (svc == NULL)
 		return failure("not-found", "this needs the plugin inbox");
-	l.rows = l.limit != 0 ? mk_json_array() : NULL;
-	if (svc->each(inbox, st, account, before, l.limit == 0, add_chat, &l) < 0) {
-		mk_json_free(&l.rows);
-		return storage_failure();
-	}
-	if (l.rows != NULL)
-		return rows_of(l.rows, l.next);
-	struct mk_json *counts = mk_json_object();
+	const int err = svc->each(inbox, st, account, before, limit == 0, add_chat, &l);
+	struct mk_json *answer = err < 0 ? storage_failure() : limit != 0 ? named_rows(&l) : counts_of(&l);
 
-	mk_json_put(counts, "chats", mk_json_new_int(l.chats));
-	mk_json_put(counts, "messages", mk_json_new_int(l.messages));
-	return record_of(counts);
+	for (uint32_t k = 0; k < l.page.n; k++) {
+		mk_jid_unref(&l.page.with[k]);
+		mk_json_free(&l.page.rows[k]);
+	}
+	return answer;
 }

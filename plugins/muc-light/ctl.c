@@ -5,9 +5,8 @@
  * home of the room then tells its members.
  */
 #include "light.h"
+#include "../lib/command-results/account_request.h"
 #include "../lib/command-results/command_results.h"
-#include "../lib/command-results/json_command.h"
-#include "../lib/json-members/json_members.h"
 #include "workarounds.h"
 
 #include <meerkat/address_state.h>
@@ -17,6 +16,7 @@
 #include <meerkat/region.h>
 #include <meerkat/rights.h>
 #include <meerkat/row_filter.h>
+#include <meerkat/svc/profiles.h>
 #include <strings.h>
 
 enum { LIST = 100, LIST_MOST = 10000 };
@@ -450,13 +450,17 @@ static int check_member(struct mk_cmd *c, struct mk_store *st, const struct mk_j
 	return state == MK_ADDRESS_IS_UNDECIDED ? cmd_no_storage(c) : 0;
 }
 
-/* Takes r. */
-static int list_members(struct mk_cmd *c, struct room *r)
+/* profiles has one for each member, or is NULL. Takes r. */
+static int list_members(struct mk_cmd *c, struct room *r, const struct mk_profile *profiles)
 {
 	for (uint32_t k = 0; k < r->occupants.n; k++) {
 		mk_cmd_row(c);
 		mk_cmd_str(c, "jid", mk_jid_full(r->occupants.v[k].jid));
 		mk_cmd_str(c, "affiliation", aff_name((enum aff)r->occupants.v[k].is));
+		if (profiles != NULL) {
+			mk_cmd_str(c, "name", profiles[k].name);
+			mk_cmd_str(c, "picture", profiles[k].picture);
+		}
 	}
 	room_unref(&r);
 	return 0;
@@ -491,7 +495,7 @@ COMMAND(affiliation, "muc-light affiliation",
 		return wanted(i, c, st, &w);
 	}
 	r = read_room(c, st, &err);
-	return r != NULL ? list_members(c, r) : err;
+	return r != NULL ? list_members(c, r, NULL) : err;
 }
 
 static const struct mk_arg config_args[] = { ROOM_ARG,
@@ -696,6 +700,28 @@ static int choose_address(struct mk_inst *i, struct mk_cmd *c, struct wish *w)
 		: mk_cmd_fail(c, -MK_EJID, "'id' can't stand before the '@' of an address");
 }
 
+static struct mk_json *read_creation(const struct mk_jid *room, const struct mk_elem *iq)
+{
+	struct mk_json *fields = mk_streq(mk_elem_attr(iq, "type"), "result") ? mk_json_object() : NULL;
+
+	if (fields != NULL)
+		json_put_text(fields, "room", mk_jid_full(room));
+	return fields;
+}
+
+/* Firewall rules for the request of an XMPP app also have to stop this one. */
+static int start_as_user(struct mk_inst *i, struct mk_cmd *c, const struct wish *w)
+{
+	struct mk_stanza *iq = mk_stanza_new(MK_IQ, "set", w->by, w->room);
+	struct mk_elem *query = mk_elem_add(mk_stanza_root(iq), "query", NS_CREATE);
+	struct mk_elem *config = mk_elem_add(query, "configuration", NULL);
+
+	for (const struct mk_elem *e = mk_elem_first(w->config); e != NULL; e = mk_elem_next(e))
+		mk_elem_add_text(config, mk_elem_name(e), NULL, mk_elem_text(e));
+	tell_affs(mk_elem_add(query, "occupants", NULL), &w->affs);
+	return cmd_request(i, c, iq, read_creation);
+}
+
 static const struct mk_arg start_args[] = {
 	{ "user", MK_ARG_JID, false, "the bare JID of the account" }, DETAILS_ARGS,
 	{ "members", MK_ARG_LIST | MK_ARG_PRIVATE, true, "the bare JIDs of the other members" },
@@ -741,12 +767,23 @@ COMMAND_FOR(MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT, MK_CMD_THIS_REGION, joined, 
 }
 
 MEMBER_COMMAND(members, "muc-light members", "GET /accounts/{user}/light-rooms/{room}/members",
-	"Lists the members of a room, for one of them.", member_args, .result = "[jid, affiliation]")
+	"Lists the members of a room with their names and pictures, for one of them.", member_args,
+	.result = "[jid, affiliation, name, picture]")
 {
 	int err;
 	struct room *r = read_own_room(i, c, st, &err);
 
-	return r != NULL ? list_members(c, r) : err;
+	if (r == NULL)
+		return err;
+	struct mk_profile *profiles = mk_arena_alloc(mk_store_arena(st), r->occupants.n * sizeof *profiles);
+
+	for (uint32_t k = 0; k < r->occupants.n; k++)
+		profiles[k].jid = r->occupants.v[k].jid;
+	err = mk_profiles_read(st, mk_cmd_arg_jid(c, "user"), profiles, r->occupants.n);
+	if (err == 0)
+		return list_members(c, r, profiles);
+	room_unref(&r);
+	return cmd_storage_error(c, err);
 }
 
 MEMBER_COMMAND(leave, "muc-light leave", "DELETE /accounts/{user}/light-rooms/{room}",

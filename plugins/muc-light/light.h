@@ -16,7 +16,6 @@
  * portable.c   import of rooms
  * roster.c     a user's rooms in his roster
  * ctl.c        commands for operators; accounts that are removed
- * start.c      a user creates a room by a command
  *
  * All of a room is in storage. The copy in memory is immutable: a change makes a new one. So a job,
  * or another node, can change a room without asking its home, which then forgets its copy.
@@ -101,6 +100,10 @@ int rooms_count_all(struct mk_store *st, const struct mk_jid *service, uint64_t 
 struct room_line { struct mk_str room, name; int64_t version; };
 int rooms_describe(struct mk_inst *i, struct mk_store *st, const struct mk_jid *service,
 	const struct mk_str *rooms, uint32_t n, struct room_line *out);
+/* As mk_profiles_svc.read: the titles of those rooms that the viewer is in. */
+struct mk_profile;
+int rooms_read_titles(struct mk_inst *i, struct mk_store *st, const struct mk_jid *viewer,
+	struct mk_profile *const *rooms, uint32_t n);
 
 /* ---- change.c ------------------------------------------------------------------------ */
 
@@ -219,11 +222,6 @@ enum mk_verdict message_handle(struct mk_inst *i, struct room *r, struct mk_ev_s
 
 /* In a command: deletes the message that its argument `id` names. Takes r. */
 int moderate(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, struct room *r);
-
-/* ---- start.c ------------------------------------------------------------------------- */
-
-/* In a command at the home of w->by: asks for the new room w, and answers with its address. */
-int start_as_user(struct mk_inst *i, struct mk_cmd *c, const struct wish *w);
 
 /* ---- post.c -------------------------------------------------------------------------- */
 

@@ -8,6 +8,7 @@
 #include "workarounds.h"
 
 #include <meerkat/fair.h>
+#include <meerkat/svc/profiles.h>
 #include <meerkat/svc/rooms.h>
 
 static const struct mk_conf_item items[] = {
@@ -142,6 +143,7 @@ static int check(const struct mk_conf_view *v, struct mk_diag *d)
 
 static int start(struct mk_inst *i)
 {
+	static const struct mk_profiles_svc titles = { .size = sizeof titles, .read = rooms_read_titles };
 	const struct light_conf *c = mk_inst_conf(i);
 	const struct mk_claim claim = { .size = sizeof claim, .host = c->host, .stanza = on_stanza,
 		.needs_load = room_is_needed, .load = room_load, .loaded = room_loaded,
@@ -161,6 +163,8 @@ static int start(struct mk_inst *i)
 		err = archive_start(i);
 	if (err == 0)
 		err = posts_start(i);
+	if (err == 0)
+		err = mk_service_offer(i, MK_ROOM_PROFILES, 1, &titles);
 	if (err == 0)
 		err = mk_disco_extend(i, MK_DISCO_HOST, true, host_items);
 	if (err == 0)

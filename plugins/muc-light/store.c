@@ -9,7 +9,9 @@
 
 #include <meerkat/cursor.h>
 #include <meerkat/removal.h>
+#include <meerkat/svc/profiles.h>
 #include <meerkat/table_home.h>
+#include <meerkat/utf8.h>
 
 enum { R_DOMAIN, R_ROOM, R_VERSION, R_CONFIG, R_COLUMNS };
 static const struct mk_column room_columns[] = {
@@ -266,11 +268,52 @@ int rooms_each(struct mk_inst *, struct mk_store *st, struct mk_str domain,
 	return mk_store_code(c.status);
 }
 
+/* p is NULL if the rooms have no such field. */
+static struct mk_str title_in(struct mk_inst *i, struct mk_arena *a, const struct mk_row *room)
+{
+	const struct light_conf *c = mk_inst_conf(i);
+	struct mk_elem *config = NULL;
+
+	if (mk_elem_read(a, mk_value_str(&room->v[R_CONFIG]), &config) < 0)
+		config = NULL;
+	return config_value(config_fields(&c->fields), config, "roomname");
+}
+
+int rooms_read_titles(struct mk_inst *i, struct mk_store *st, const struct mk_jid *viewer,
+	struct mk_profile *const *rooms, uint32_t n)
+{
+	struct mk_arena *a = mk_store_arena(st);
+	const struct mk_value **keys = mk_arena_alloc(a, n * sizeof *keys);
+	struct mk_row *member = mk_arena_alloc(a, n * sizeof *member);
+	struct mk_row *room = mk_arena_alloc(a, n * sizeof *room);
+
+	/* The key of an occupant begins with that of the room. */
+	for (uint32_t k = 0; k < n; k++) {
+		struct mk_value *key = mk_arena_alloc(a, (O_JID + 1) * sizeof *key);
+
+		key[O_DOMAIN] = mk_text(mk_claim_domain(rooms[k]->jid));
+		key[O_ROOM] = mk_text(mk_jid_bare(rooms[k]->jid));
+		key[O_JID] = mk_text(mk_jid_bare(viewer));
+		keys[k] = key;
+	}
+	enum mk_store_status s = mk_get_many(st, &occupant_table, keys, n, member);
+
+	if (s == MK_STORE_OK)
+		s = mk_get_many(st, &room_table, keys, n, room);
+	for (uint32_t k = 0; s == MK_STORE_OK && k < n; k++) {
+		if (member[k].v == NULL || room[k].v == NULL)
+			continue;
+		const struct mk_str title = mk_utf8_cut(title_in(i, a, &room[k]), MK_PROFILE_NAME_BYTES);
+
+		rooms[k]->name = title.n != 0 ? mk_arena_strndup(a, title.p, title.n) : NULL;
+	}
+	return mk_store_failure(s);
+}
+
 /* Describes at most PAGE rooms. */
 static int describe(struct mk_inst *i, struct mk_store *st, const struct mk_jid *service,
 	const struct mk_str *rooms, uint32_t n, struct room_line *out)
 {
-	const struct light_conf *c = mk_inst_conf(i);
 	struct mk_arena *a = mk_store_arena(st);
 	struct mk_value *keys = mk_arena_alloc(a, 2 * (n + 1) * sizeof *keys);
 	const struct mk_value **key = mk_arena_alloc(a, (n + 1) * sizeof *key);
@@ -286,15 +329,12 @@ static int describe(struct mk_inst *i, struct mk_store *st, const struct mk_jid 
 	if (s != MK_STORE_OK)
 		return mk_store_failure(s);
 	for (uint32_t k = 0; k < n; k++) {
-		struct mk_elem *config = NULL;
 		const char *at = memchr(rooms[k].p, '@', rooms[k].n);
 		out[k] = (struct room_line){ .room = rooms[k] };
 		if (row[k].v == NULL)
 			continue;
 		out[k].version = row[k].v[R_VERSION].as.i;
-		if (mk_elem_read(a, mk_value_str(&row[k].v[R_CONFIG]), &config) < 0)
-			config = NULL;
-		out[k].name = config_value(config_fields(&c->fields), config, "roomname");
+		out[k].name = title_in(i, a, &row[k]);
 		if (out[k].name.p == NULL && at != NULL)
 			out[k].name = (struct mk_str){ rooms[k].p, (size_t)(at - rooms[k].p) };
 	}

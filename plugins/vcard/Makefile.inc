@@ -1,6 +1,6 @@
 plugin_PROGRAMS += modules/vcard.so
 modules_vcard_so_SOURCES = plugins/vcard/commands.c plugins/vcard/fields.c plugins/vcard/photo.c plugins/vcard/store.c \
-	plugins/vcard/vcard.c plugins/vcard/vcard.h
+	plugins/vcard/names.c plugins/vcard/profile.c plugins/vcard/vcard.c plugins/vcard/vcard.h
 modules_vcard_so_CPPFLAGS = $(PLUGIN_CPPFLAGS)
 modules_vcard_so_CFLAGS = $(PLUGIN_CFLAGS)
 modules_vcard_so_LDFLAGS = $(PLUGIN_LINK)

@@ -3,12 +3,10 @@
  */
 #include "vcard.h"
 
+#include <meerkat/rights.h>
 #include <meerkat/send.h>
-#include <meerkat/svc/pubsub.h>
 
 #include "../lib/command-results/command_results.h"
-
-#define NS_NICK "http://jabber.org/protocol/nick"
 
 /* The account, or the domain, that the command is about; NULL after failing the command. */
 static const struct mk_jid *whose(struct mk_cmd *c, struct mk_store *st)
@@ -38,22 +36,13 @@ static int run_get(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	return 0;
 }
 
-/* Most apps show this name (XEP-0172). It is read back, because a directory may have overruled it. */
-static int publish_nickname(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
+static int store(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, const struct mk_jid *user,
+	const struct mk_elem *vcard)
 {
-	struct mk_inst *giver;
-	const struct mk_pubsub_svc *svc = mk_service_get(i, "pubsub", 1, &giver);
-	struct mk_elem *vcard, *nick = mk_elem_new(mk_store_arena(st), "nick", NS_NICK);
-	const struct mk_pubsub_item item = { .size = sizeof item, .id = "current", .payload = nick };
-	int r = store_get(i, st, user, &vcard);
+	const int r = mk_cmd_asked_by(c)->account != NULL ? store_set_own(i, st, user, vcard)
+		: store_set(i, st, user, vcard, false);
 
-	if (r < 0 || svc == NULL)
-		return r;
-	const struct mk_elem *name = mk_elem_child(vcard, "FN", NS_VCARD);
-	if (name != NULL)
-		mk_elem_text_add(nick, mk_elem_text(name));
-	return svc->publish(giver, st, user, NS_NICK, &item, &(struct mk_pubsub_option){ "max_items", "1" },
-		1, NULL);
+	return r < 0 ? cmd_no_storage(c) : 0;
 }
 
 static int run_set(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
@@ -72,9 +61,11 @@ static int run_set(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 		return mk_cmd_fail(c, -MK_ELIMIT, "the vCard is refused: %s", excess);
 	if (mk_cmd_flag(c, "publish-name") && mk_jid_local(user).n == 0)
 		return mk_cmd_fail(c, -MK_EINVAL, "only an account has a nickname");
-	if (store_set(i, st, user, vcard, false) < 0)
-		return cmd_no_storage(c);
-	int r = mk_cmd_flag(c, "publish-name") ? publish_nickname(i, st, user) : 0;
+	int r = store(i, c, st, user, vcard);
+
+	if (r < 0 || !mk_cmd_flag(c, "publish-name"))
+		return r;
+	r = nickname_publish(i, st, user, false);
 	return r < 0 ? mk_cmd_fail(c, r, "the vCard is stored, but the name could not be published") : 0;
 }
 
@@ -84,7 +75,7 @@ static int run_remove(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 
 	if (user == NULL)
 		return -MK_EINVAL;
-	return store_set(i, st, user, NULL, false) < 0 ? cmd_no_storage(c) : 0;
+	return store(i, c, st, user, NULL);
 }
 
 #define USER_ARG { "user", MK_ARG_JID, false, "the bare JID of the account, or a domain" }
@@ -104,4 +95,5 @@ static const struct mk_command set = { .size = sizeof set, .name = "vcard set",
 static const struct mk_command remove_ = { .size = sizeof remove_, .name = "vcard remove",
 	.rest = "DELETE /accounts/{user}/vcard", .who = MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT,
 	.doc = "Removes the vCard of a user or a domain.", .args = user, .run = run_remove };
-const struct mk_command *const vcard_commands[] = { &get, &set, &remove_, NULL };
+const struct mk_command *const vcard_commands[] = { &get, &set, &remove_, &command_profile,
+	&command_update, &command_lookup, &command_picture, NULL };

@@ -4,7 +4,11 @@
 #include "vcard.h"
 
 #include <meerkat/buf.h>
+#include <meerkat/url.h>
+#include <meerkat/utf8.h>
 #include <meerkat/words.h>
+
+#include "../lib/text/text.h"
 
 /* Where a field is: an element, or one in it. */
 static const struct { enum mk_vcard_field field; const char *outer, *inner; } places[] = {
@@ -152,4 +156,41 @@ bool fields_photo(const struct mk_elem *vcard, char out[41])
 	}
 	mk_free(bytes);
 	return len > 0;
+}
+
+/* Anybody can write a vCard, and an app puts this into its page. */
+bool fields_is_picture(const char *url)
+{
+	struct mk_url parts;
+
+	for (const unsigned char *p = (const unsigned char *)url; *p != '\0'; p++)
+		if (*p <= ' ' || *p == 0x7f || strchr("\"<>\\", *p) != NULL)
+			return false;
+	return strlen(url) <= MK_PROFILE_PICTURE_BYTES && mk_url_parse(url, &parts) == 0 &&
+		!parts.has_userinfo;
+}
+
+const char *fields_name(struct mk_arena *a, struct mk_str name)
+{
+	name = mk_utf8_cut(str_trimmed(name), MK_PROFILE_NAME_BYTES);
+	char *line = name.n != 0 ? mk_arena_strndup(a, name.p, name.n) : NULL;
+
+	for (size_t k = 0; k < name.n; k++)
+		if ((unsigned char)line[k] < ' ')
+			line[k] = ' ';
+	return line;
+}
+
+void fields_profile(struct mk_arena *a, const struct mk_elem *vcard, struct mk_profile *out)
+{
+	const struct mk_str url = str_trimmed(value(vcard, "PHOTO", "EXTVAL"));
+	char hash[41];
+
+	out->name = fields_name(a, value(vcard, "FN", NULL));
+	out->picture = NULL;
+	if (url.n != 0 && url.n <= MK_PROFILE_PICTURE_BYTES && !fields_photo(vcard, hash)) {
+		const char *text = mk_arena_strndup(a, url.p, url.n);
+
+		out->picture = fields_is_picture(text) ? text : NULL;
+	}
 }

@@ -12,6 +12,9 @@
 #include <meerkat/svc/blocking.h>
 #include <meerkat/removal.h>
 #include <meerkat/table_home.h>
+#include <pthread.h>
+
+#include "../lib/elements/vcard_names.h"
 
 static const struct mk_column vcard_columns[] = {
 	{ "domain", MK_TEXT, MK_COL_PARTITION },
@@ -121,57 +124,175 @@ static int write_rows(struct mk_store *st, const struct mk_vcard_change *c, stru
 	return mk_store_code(mk_write_each(st, w, mk_jid_local(c->user).n != 0 ? 2 : 1, NULL));
 }
 
-/* by: the source that makes this change, or NULL. */
-static int change(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
-	const struct mk_elem *vcard, bool by_plugin, const struct mk_inst *by, struct mk_str words)
+struct wish {
+	const struct mk_elem *vcard;   /* NULL: it is removed                   */
+	const char *name, *picture;    /* if one of them is set, in place of vcard: see store_update */
+	bool by_user, by_plugin;
+	const struct mk_inst *source;  /* that makes this change, or NULL       */
+	struct mk_str words;
+};
+
+static void replace_field(struct mk_elem *vcard, const char *outer, const char *inner, const char *text)
 {
-	char photo[41] = "", before[41];
-	struct told t = { st, { .size = sizeof t.change, .user = user, .vcard = vcard, .photo = photo,
-		.photo_before = before, .by_plugin = by_plugin,
-		.source = by != NULL ? mk_inst_plugin(by) : NULL } };
-	struct mk_inst *si = NULL;
-	const struct mk_vcard_source_svc *source = mk_service_get(i, "vcard-source", 1, &si);
-	bool is_account = mk_jid_local(user).n != 0;
+	struct mk_elem *e;
+
+	if (text == NULL)
+		return;
+	while ((e = mk_elem_child(vcard, outer, NS_VCARD)) != NULL)
+		mk_elem_remove(vcard, e);
+	if (*text == '\0')
+		return;
+	e = mk_elem_add(vcard, outer, NULL);
+	mk_elem_text_add(inner != NULL ? mk_elem_add(e, inner, NULL) : e, mk_strz(text));
+}
+
+static bool is_partial(const struct wish *w) { return w->name != NULL || w->picture != NULL; }
+
+static const struct mk_elem *wanted(struct mk_inst *i, struct mk_arena *a, const struct wish *w,
+	const struct mk_elem *previous)
+{
+	struct mk_elem *made = mk_elem_new(a, "vCard", NS_VCARD);
+
+	if (is_partial(w)) {
+		made = previous != NULL ? mk_elem_copy(a, previous) : made;
+		replace_field(made, "FN", NULL, w->name);
+		replace_field(made, "PHOTO", "EXTVAL", w->picture);
+		return made;
+	}
+	if (!w->by_user || !has_fixed_names(i))
+		return w->vcard;
+	const struct mk_elem *kept = with_names_of(a, w->vcard != NULL ? w->vcard : made, previous);
+
+	return kept != made ? kept : NULL;
+}
+
+/* Fills in c, whose two hashes are photo and before. *si_out: the source, or NULL. */
+static int replace(struct mk_inst *i, struct mk_store *st, const struct wish *w, struct mk_vcard_change *c,
+	char photo[41], char before[41], struct mk_inst **si_out)
+{
+	const struct mk_vcard_source_svc *source = mk_service_get(i, "vcard-source", 1, si_out);
 	struct mk_elem *previous = NULL;
-	int r = store_photo(st, user, before);
+	struct mk_str words = w->words;
+	int r = store_photo(st, c->user, before);
 
 	if (r < 0)
 		return r;
-	/* A stored vCard that can't be parsed must not keep the user from replacing it. */
-	if (store_get(i, st, user, &previous) == -MK_EAGAIN)
-		return -MK_EAGAIN;
-	t.change.before = previous;
-	if (source != NULL && si != by && is_account)
-		r = source->merge(si, st, user, previous, &t.change.vcard, &words);
-	if (t.change.vcard != NULL)
-		fields_photo(t.change.vcard, photo);
-	if (r < 0 || (r = write_rows(st, &t.change, words)) < 0)
+	r = store_get(i, st, c->user, &previous);
+	/* A stored vCard that can't be parsed must not keep the user from replacing all of it. */
+	if (r == -MK_EAGAIN || (r == -MK_EIO && (is_partial(w) || (w->by_user && has_fixed_names(i)))))
+		return r;
+	c->before = previous;
+	c->vcard = wanted(i, mk_store_arena(st), w, previous);
+	if (source != NULL && *si_out != w->source && mk_jid_local(c->user).n != 0 &&
+	    (r = source->merge(*si_out, st, c->user, previous, &c->vcard, &words)) < 0)
+		return r;
+	if (c->vcard != NULL)
+		fields_photo(c->vcard, photo);
+	return write_rows(st, c, words);
+}
+
+/* Requests and commands run on the account's home node, and not every backend has conditional writes. */
+enum { LOCKS = 256 };
+static pthread_mutex_t locks[LOCKS] = { [0 ... LOCKS - 1] = PTHREAD_MUTEX_INITIALIZER };
+
+static int change(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, const struct wish *w)
+{
+	char photo[41] = "", before[41];
+	struct told t = { st, { .size = sizeof t.change, .user = user, .photo = photo,
+		.photo_before = before, .by_plugin = w->by_plugin,
+		.source = w->source != NULL ? mk_inst_plugin(w->source) : NULL } };
+	pthread_mutex_t *lock = &locks[mk_jid_hash(user) % LOCKS];
+	struct mk_inst *si = NULL;
+
+	pthread_mutex_lock(lock);
+	const int r = replace(i, st, w, &t.change, photo, before, &si);
+
+	pthread_mutex_unlock(lock);
+	if (r < 0)
 		return r;
 	mk_metric_add(i, STORED, 1);
-	if (!is_account)                       /* a domain is not searched for, and has no presence */
+	if (mk_jid_local(user).n == 0)         /* a domain is not searched for, and has no presence */
 		return 0;
 	mk_service_each(i, mk_jid_domain(user), "vcard-watch", 1, tell_watcher, &t);
 	/* The place from which it was copied still has what the source has overruled. */
-	if (t.change.vcard != vcard && mk_vcard_change_is_copy(&t.change)) {
-		if (vcard == NULL || !fields_photo(vcard, before))
+	if (t.change.vcard != w->vcard && mk_vcard_change_is_copy(&t.change)) {
+		if (w->vcard == NULL || !fields_photo(w->vcard, before))
 			before[0] = '\0';
-		t.change.before = vcard;
+		t.change.before = w->vcard;
 		t.change.source = mk_inst_plugin(si);
 		mk_service_each(i, mk_jid_domain(user), "vcard-watch", 1, tell_watcher, &t);
 	}
+	if (!w->by_user && !w->by_plugin)
+		nickname_correct(i, st, user);
 	return 0;
 }
 
 int store_set(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 	const struct mk_elem *vcard, bool by_plugin)
 {
-	return change(i, st, user, vcard, by_plugin, NULL, MK_STR_NONE);
+	return change(i, st, user, &(struct wish){ .vcard = vcard, .by_plugin = by_plugin });
+}
+
+int store_set_own(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+	const struct mk_elem *vcard)
+{
+	return change(i, st, user, &(struct wish){ .vcard = vcard, .by_user = true });
+}
+
+int store_update(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, const char *name,
+	const char *picture)
+{
+	return change(i, st, user, &(struct wish){ .name = name, .picture = picture });
 }
 
 int store_set_from(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 	const struct mk_elem *vcard, const struct mk_inst *source, struct mk_str words)
 {
-	return change(i, st, user, vcard, true, source, words);
+	return change(i, st, user,
+		&(struct wish){ .vcard = vcard, .by_plugin = true, .source = source, .words = words });
+}
+
+/* ---- profiles -------------------------------------------------------------------------------- */
+
+/* A vCard that has the bytes of a picture is large, and is not read: its small row has the name. */
+int store_profiles(struct mk_store *st, struct mk_profile *const *profiles, uint32_t n)
+{
+	struct mk_arena *a = mk_store_arena(st);
+	struct mk_value values[MK_PROFILES_BATCH][2];
+	const struct mk_value *keys[MK_PROFILES_BATCH];
+	struct mk_profile *small[MK_PROFILES_BATCH];
+	struct mk_row rows[MK_PROFILES_BATCH];
+	uint32_t small_n = 0;
+	MK_SCRATCH(st);
+
+	for (uint32_t k = 0; k < n; k++) {
+		key_make(values[k], profiles[k]->jid);
+		keys[k] = values[k];
+	}
+	int r = n != 0 ? mk_store_code(mk_get_many(st, &vcard_person_table, keys, n, rows)) : 0;
+
+	for (uint32_t k = 0; r == 0 && k < n; k++) {
+		struct mk_str fields[MK_VCARD_FIELD_COUNT];
+
+		if (rows[k].v == NULL)
+			continue;
+		fields_split(mk_value_str(&rows[k].v[C_FIELDS]), fields);
+		profiles[k]->name = fields_name(a, fields[MK_VCARD_FN]);
+		if (mk_value_str(&rows[k].v[C_PHOTO]).n == 0) {
+			keys[small_n] = values[k];
+			small[small_n++] = profiles[k];
+		}
+	}
+	if (r == 0 && small_n != 0)
+		r = mk_store_code(mk_get_many(st, &vcard_table, keys, small_n, rows));
+	for (uint32_t k = 0; r == 0 && k < small_n; k++) {
+		struct mk_elem *vcard;
+
+		if (rows[k].v != NULL &&
+		    mk_elem_read(mk_store_arena(st), mk_value_str(&rows[k].v[C_VCARD]), &vcard) == 0)
+			fields_profile(a, vcard, small[k]);
+	}
+	return r;
 }
 
 /* ---- searching ------------------------------------------------------------------------------- */

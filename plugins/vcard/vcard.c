@@ -11,6 +11,7 @@
 #include <meerkat/move.h>
 #include <meerkat/reads.h>
 #include <meerkat/svc/portable.h>
+#include <meerkat/svc/pubsub.h>
 #include <meerkat/workaround.h>
 
 static struct mk_workaround wa_answers = MK_WORKAROUND("vcard.answers", 0,
@@ -24,6 +25,9 @@ static const struct mk_conf_item items[] = {
 		"(XEP-0153)."),
 	MK_CONF_B(struct vcard_conf, empty_if_missing, "yes",
 		"A user who has no vCard yet gets an empty one. Otherwise the answer is item-not-found."),
+	MK_CONF_B(struct vcard_conf, name_change, "yes",
+		"Lets users change their names. Otherwise their changes to a vCard keep its FN, N and "
+		"NICKNAME, and their nickname in PEP is put back."),
 	{ 0 }
 };
 static const struct mk_conf_schema schema = MK_CONF_SCHEMA(struct vcard_conf, items);
@@ -90,7 +94,7 @@ static int get(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 static int set(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 {
 	struct mk_jid *user = mk_jid_to_bare(mk_iq_from(r));
-	int err = store_set(i, st, user, mk_iq_payload(r), false);
+	int err = store_set_own(i, st, user, mk_iq_payload(r));
 
 	mk_jid_unref(&user);
 	if (err == 0)
@@ -185,6 +189,8 @@ static int start(struct mk_inst *i)
 	    (r = mk_on_stanza_in(i, MK_PRIO_REWRITE, MK_M_PRESENCE, photo_on_presence)) < 0 ||
 	    (r = mk_read_at_login(&vcard_person_table)) < 0 || (r = photo_start(i)) < 0 ||
 	    (r = mk_service_offer(i, "vcard", 1, &service)) < 0 ||
+	    (r = mk_service_offer(i, MK_PROFILES, 1, &profiles_service)) < 0 ||
+	    (r = mk_service_offer(i, "pubsub-watch", 1, &nickname_watch)) < 0 ||
 	    (r = mk_service_offer(i, "portable", 1, &portable)) < 0)
 		return r;
 	return mk_disco_feature(i, MK_DISCO_HOST | MK_DISCO_ACCOUNT, NS_VCARD);

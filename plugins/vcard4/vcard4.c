@@ -6,9 +6,11 @@
  * XEP-0054, so it loses what the user withdraws from the vCard 4, or restricts.
  */
 #include <meerkat/plugin.h>
+#include <meerkat/svc/profiles.h>
 #include <meerkat/svc/pubsub.h>
 #include <meerkat/svc/vcard.h>
 
+#include "../lib/elements/vcard_names.h"
 #include "convert.h"
 
 #define NODE "urn:xmpp:vcard4"
@@ -58,10 +60,34 @@ static int read_four(struct mk_inst *pi, const struct mk_pubsub_svc *svc, struct
 	return r == -MK_ENOENT ? 0 : r;
 }
 
+static bool has_fixed_names(const struct mk_jid *user)
+{
+	const struct mk_profiles_giver g = mk_profiles_find(user);
+
+	return g.svc != NULL && g.svc->has_fixed_names(g.inst);
+}
+
+/* Gives the vCard 4 the names of the older one, which may be NULL. */
+static int restore_names(struct mk_inst *pi, const struct mk_pubsub_svc *svc, struct mk_store *st,
+	const struct mk_jid *user, const struct mk_elem *temp, struct mk_pubsub_item *four)
+{
+	struct mk_arena *a = mk_store_arena(st);
+	const struct mk_pubsub_item item = { .size = sizeof item, .id = four->id,
+		.payload = with_names_of(a, four->payload, temp != NULL ? convert_to_4(a, temp) : NULL) };
+
+	if (item.payload == four->payload)
+		return 0;
+	four->payload = item.payload;
+	return mk_pubsub_publish_copy(svc, pi, st, user, NODE, &item, NULL, 0);
+}
+
 static int store_temp(struct mk_inst *vi, const struct mk_vcard_svc *svc, struct mk_store *st,
 	const struct mk_jid *user, const struct mk_elem *old, const struct mk_elem *temp)
 {
 	struct mk_arena *a = mk_store_arena(st);
+
+	if (has_fixed_names(user))
+		temp = with_names_of(a, temp, old);
 	bool is_same = old != NULL ? mk_str_eq(mk_elem_write(a, old), mk_elem_write(a, temp))
 		: mk_elem_first(temp) == NULL;
 
@@ -82,6 +108,8 @@ static int follow_pep(struct mk_inst *i, struct mk_store *st, const struct mk_ji
 	if (r < 0 && r != -MK_ENOENT)
 		return r;
 	r = read_four(pi, pubsub, st, user, &four);
+	if (r == 0 && four.payload != NULL && has_fixed_names(user))
+		r = restore_names(pi, pubsub, st, user, old, &four);
 	if (r < 0 || (is_access && four.payload == NULL))
 		return r;
 	r = four.payload != NULL ? check_open(pi, pubsub, st, user) : 0;

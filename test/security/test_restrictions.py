@@ -18,6 +18,7 @@ OPEN = {"http-api": {"accounts": True}, "mam": {"user_deletion": True}, "invite"
         "upload": {"url": "https://@HOST@:5281"},
         "muc-light": {"all_can_invite": True, "all_can_configure": True}}
 ROOT = "root", "geheim"
+UPLOADS = ["upload", "upload a picture"]
 ELSEWHERE = ["create a room in another domain", "read a room of another domain",
              "find a room of another domain"]
 
@@ -36,10 +37,11 @@ RESTRICTIONS = [
     ("account-page", {"removal": False}, ["remove the account"]),
     ("mam", {"user_deletion": False}, ["delete history", "shorten retention", "delete a file"]),
     ("invite", {"accounts": False}, ["invite to an account"]),
-    ("upload", {"max_size": "1KB"}, ["upload"]),
-    ("upload", {"types": ["text/plain"]}, ["upload"]),
-    ("upload", {"quota": "1KB"}, ["upload"]),
-    ("upload", {"per_day": "1KB"}, ["upload"]),
+    ("upload", {"max_size": "1KB"}, UPLOADS),
+    ("upload", {"max_profile": "1KB"}, ["upload a picture"]),
+    ("upload", {"types": ["text/plain"]}, UPLOADS),
+    ("upload", {"quota": "1KB"}, UPLOADS),
+    ("upload", {"per_day": "1KB"}, UPLOADS),
     ("muc", {"create": "nobody"}, ["create a second room"]),
     ("muc", {"max_rooms": 1}, ["create a second room"]),
     ("muc", {"max_message": "1KB"}, ["speak in a room"]),
@@ -48,6 +50,7 @@ RESTRICTIONS = [
     ("muc-light", {"all_can_invite": False}, ["add to a group"]),
     ("muc-light", {"max_occupants": 2}, ["add to a group"]),
     ("muc-light", {"all_can_configure": False}, ["rename a group", "change a group's data"]),
+    ("vcard", {"name_change": False}, ["change the name"]),
     ("roster", {"max_items": 1}, ["add a second contact"]),
     ("private", {"max_elements": 1}, ["store a second element"]),
     ("isolation", {}, [*ELSEWHERE, "write to another domain", "create a group in another domain"]),

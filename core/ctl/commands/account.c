@@ -13,6 +13,7 @@
 #include <meerkat/full.h>
 #include <meerkat/password.h>
 #include <meerkat/server.h>
+#include <meerkat/svc/profiles.h>
 #include <meerkat/svc/registration.h>
 #include <meerkat/svc/self-service.h>
 #include "domain/domain.h"
@@ -100,10 +101,9 @@ static int refuse_outside_password(struct mk_cmd *c, struct mk_store *st, const 
 		is_reset ? ". All of the account's logins here have been ended" : "");
 }
 
-static int set_password(struct mk_cmd *c, struct mk_store *st, bool create)
+static int set_password(struct mk_cmd *c, struct mk_store *st, struct mk_str password, bool create)
 {
 	const struct mk_cmd_asker *asker = mk_cmd_asked_by(c);
-	struct mk_str password = mk_strz(mk_cmd_arg(c, "password"));
 	const struct mk_jid *j;
 	int r = account_jid(c, &j);
 
@@ -141,17 +141,71 @@ static bool welcome(struct mk_inst *giver, const void *fns, void *arg)
 	return false;
 }
 
-DOMAIN_COMMAND(MK_CMD_HERE | MK_CMD_NEW_ACCOUNT, account_register, "account register", "POST /accounts",
-	"Creates an account.", args_password)
+static int create_account(struct mk_cmd *c, struct mk_store *st, struct mk_str password)
 {
 	struct greeting g = { st, mk_cmd_arg_jid(c, "jid") };
-	int r = set_password(c, st, true);
+	int r = set_password(c, st, password, true);
 
-	UNUSED;
 	if (r == 0)
 		mk_service_each(NULL, mk_jid_domain(g.user), "registration", 1, welcome, &g);
 	return r;
 }
+
+DOMAIN_COMMAND(MK_CMD_HERE | MK_CMD_NEW_ACCOUNT, account_register, "account register", "POST /accounts",
+	"Creates an account.", args_password)
+{
+	UNUSED;
+	return create_account(c, st, mk_strz(mk_cmd_arg(c, "password")));
+}
+
+/* The account gets a password that nobody knows, so each source treats it like any other. 1 if it is new, 0
+ * if it was there, or the command fails. */
+static int create_if_missing(struct mk_cmd *c, struct mk_store *st, const struct mk_jid *j)
+{
+	char password[64];
+	int r = mk_region_address_has_owner(st, j);
+
+	if (r != 0)
+		return r > 0 ? 0 : mk_cmd_fail(c, r, "the credential source does not answer now");
+	if (mk_cmd_asked_by(c)->is_token && mk_account_rank(j) == MK_RIGHTS_SERVER)
+		return mk_cmd_fail(c, -MK_EPERM, MK_CMD_NEEDS_PASSWORD);
+	mk_token(password, sizeof password, 24);
+	r = create_account(c, st, mk_strz(password));
+	explicit_bzero(password, sizeof password);
+	if (r != -MK_EEXIST || mk_region_address_has_owner(st, j) != 1)
+		return r < 0 ? r : 1;
+	c->err = 0;                    /* another request has just created it   */
+	return 0;
+}
+
+static const struct mk_arg args_put[] = { { "jid", MK_ARG_JID, false, "the account's bare JID" },
+	MK_PROFILE_ARGS, { 0 } };
+DOMAIN_COMMAND(MK_CMD_HOME | MK_CMD_NEW_ACCOUNT, account_put, "account put", "PUT /accounts/{jid}",
+	"Creates an account without a password unless it exists, and changes parts of its profile.", args_put,
+	.result = "jid, created:bool")
+{
+	const bool has_profile = mk_cmd_arg(c, "name") != NULL || mk_cmd_arg(c, "picture") != NULL ||
+		mk_cmd_arg(c, "data") != NULL;
+	const struct mk_jid *j = NULL;
+
+	UNUSED;
+	if (account_jid(c, &j) < 0)
+		return c->err;
+	const struct mk_profiles_giver g = mk_profiles_find(j);
+
+	if (has_profile && g.svc == NULL)
+		return mk_cmd_fail(c, -MK_EINVAL, "a profile needs the plugin vcard");
+	if (has_profile && g.svc->update(g.inst, c, st, NULL) < 0)
+		return c->err;
+	const int is_new = create_if_missing(c, st, j);
+
+	if (is_new < 0 || (has_profile && g.svc->update(g.inst, c, st, j) < 0))
+		return c->err;
+	mk_cmd_str(c, "jid", mk_jid_full(j));
+	mk_cmd_bool(c, "created", is_new == 1);
+	return 0;
+}
+
 static const struct mk_arg args_new_password[] = {
 	{ "jid", MK_ARG_JID, false, "the account's bare JID" },
 	{ "password", MK_ARG_SECRET, false, "the password" },
@@ -172,7 +226,7 @@ OWNER_COMMAND(account_password, "account password", "PUT /accounts/{jid}/passwor
 		return mk_cmd_fail(c, -MK_EINVAL, "'keep-tokens' and 'end-sessions' exclude each other");
 	if (check_self_service(c, MK_SELF_PASSWORD_CHANGE) < 0)
 		return c->err;
-	return set_password(c, st, false);
+	return set_password(c, st, mk_strz(mk_cmd_arg(c, "password")), false);
 }
 
 OWNER_COMMAND(account_logout, "account logout", "POST /accounts/{jid}/logout",
@@ -594,7 +648,7 @@ ACCOUNT_COMMAND(account_suspended, "account suspended", "GET /suspensions",
 }
 
 const struct mk_command *const mk_commands_account[] = {
-	&command_account_register, &command_account_password, &command_account_unregister,
+	&command_account_register, &command_account_put, &command_account_password, &command_account_unregister,
 	&command_account_logout, &command_account_check, &command_account_usage, &command_account_features,
 	&command_account_list, &command_account_search, &command_account_count,
 	&command_account_suspend, &command_account_resume, &command_account_suspended, NULL

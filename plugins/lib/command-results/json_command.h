@@ -6,17 +6,24 @@
 
 #include <meerkat/app_command.h>
 
-/* Answers with one record, whose values may be objects. Takes fields, and returns 0. */
-static inline int cmd_record(struct mk_cmd *c, struct mk_json *fields)
+/* For mk_cmd_answer. Takes fields. */
+static inline struct mk_json *cmd_record_answer(struct mk_json *fields)
 {
-	struct mk_cmd_deferred *d = mk_cmd_defer(c);
 	struct mk_json *answer = mk_json_object(), *rows = mk_json_array();
 
 	mk_json_put(rows, NULL, fields);
 	mk_json_put(answer, "ok", mk_json_new_bool(true));
 	mk_json_put(answer, "rows", rows);
 	mk_json_put(answer, "record", mk_json_new_bool(true));
-	mk_cmd_answer(&d, answer);
+	return answer;
+}
+
+/* Answers with one record, whose values may be objects. Takes fields, and returns 0. */
+static inline int cmd_record(struct mk_cmd *c, struct mk_json *fields)
+{
+	struct mk_cmd_deferred *d = mk_cmd_defer(c);
+
+	mk_cmd_answer(&d, cmd_record_answer(fields));
 	return 0;
 }
 

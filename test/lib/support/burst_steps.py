@@ -169,7 +169,7 @@ FAMILIES: dict[str, list[Any]] = {
                *(Command("roster subscription", {"subscription": s}) for s in ("to", "from", "none"))],
     "session": [ADD_CONTACT, ...],
     "storage": [WRITE, ..., Command("domain disable"), Command("storage drop-domain")],
-    "vcard": [Iq(None, VALUES["vcard"]), ...],
+    "vcard": [Iq(None, VALUES["vcard"]), Command("vcard update", {"name": "n{k}"}), ...],
     "webhook": [MAKE_ROOM, ...],
 }
 

@@ -17,6 +17,7 @@ from support.admin import Run
 WAYS = {"xmpp": set(), "adhoc": {"adhoc"}, "rest": {"http-api"}, "graphql": {"graphql"},
         "client-api": {"client-api"}, "page": {"http-api", "account-page"}}
 NUMBERS = itertools.count()
+NAMED = "<vCard xmlns='vcard-temp'><FN>%s</FN></vCard>"
 REGISTER = "<query xmlns='jabber:iq:register'>%s</query>"
 
 
@@ -85,6 +86,14 @@ def by_command(method: str, path: str, body: Callable[[User], Any] = lambda u: N
         return lambda u: u.command(name, method, path.replace("IT", str(u.it)).replace("NEW", new("name")),
                                    body(u))
     return {name: way(name) for name in ("rest", "page")}
+
+
+def renames(send: Callable[[User, str], bool]) -> Callable[[User], bool]:
+    """A whole vCard is accepted even if its name is not."""
+    def way(u: User) -> bool:
+        send(u, name := new("name"))
+        return bool(u.server.command("vcard profile", user=u.jid)["rows"][0]["name"] == name)
+    return way
 
 
 # ---- what she needs beforehand ----
@@ -228,6 +237,16 @@ ACTS = {
                                                     "type": "image/png"}),
         "graphql": lambda u: u.graphql('mutation { httpUpload { getUrl(filename: "a.png", size: 5000, '
                                        'contentType: "image/png", timeout: 60) { putUrl } } }')}),
+    "upload a picture": Act("upload vcard", "vcard picture", by_command(
+        "POST", "/accounts/ME/profile/picture",
+        lambda u: {"filename": "a.png", "size": 5000, "type": "image/png"})),
+    "change the name": Act("vcard", "vcard update", {way: renames(send) for way, send in {
+        "xmpp": lambda u, name: u.iq(NAMED % name),
+        "rest": lambda u, name: u.command("rest", "PATCH", "/accounts/ME/profile", {"name": name}),
+        "page": lambda u, name: u.command("page", "PUT", "/accounts/ME/vcard", {"vcard": NAMED % name}),
+        "graphql": lambda u, name: u.graphql(
+            'mutation { vcard { setVcard(vcard: {formattedName: "%s"}) { formattedName } } }', name),
+    }.items()}),
     "create a second room": creating(lambda u: u.domain),
     "create a room in another domain": creating(lambda u: u.server.other),
     "read a room of another domain": Act("muc mam", "mam room", {

@@ -80,7 +80,8 @@ def test_a_user_lists_her_groups_and_their_members_and_leaves(s: Any) -> None:
         ("GET", "/light-rooms"), ("GET", hers + "/members"), ("DELETE", hers)]] == [403] * 3
     bob.ok("DELETE", hers)
     assert bob("GET", hers + "/members")[0] == 404 and len(bob.ok("GET", "/light-rooms")["items"]) == 1
-    assert alice.ok("GET", hers + "/members")["items"] == [{"jid": alice.jid, "affiliation": "owner"}]
+    assert alice.ok("GET", hers + "/members")["items"] == [
+        {"jid": alice.jid, "affiliation": "owner", "name": None, "picture": None}]
 
 
 def test_a_page_is_asked_for_by_its_messages(s: Any) -> None:
@@ -113,7 +114,8 @@ def backend(s: Any, method: str, path: str, body: Any = None) -> tuple[int, Any]
 
 
 def members_of(app: App, room: str) -> dict[str, str]:
-    return {row["jid"]: row["affiliation"] for row in app.ok("GET", "/light-rooms/%s/members" % room)["items"]}
+    rows = app.ok("GET", "/light-rooms/%s/members" % room)["items"]
+    return {row["jid"]: row["affiliation"] for row in rows}
 
 
 def fields_of(client: Any, room: str) -> dict[str, str]:
@@ -210,8 +212,8 @@ def test_without_self_service_owners_keep_their_other_rights(make_server: Any, c
     for_alice, phone = App(s, alice.account, basic(*ROOT)), connect(alice.account, server=s)
     room = Room(for_alice.ok("POST", "/light-rooms", {"members": [bob.jid]})["room"])
     path, refused = "/light-rooms/" + room.jid, ("cancel", "not-allowed")
-    assert [alice("POST", "/light-rooms", {})[0], alice("POST", path + "/members", {"guest": dave.jid})[0]] == [
-        403, 403]
+    assert alice("POST", "/light-rooms", {})[0] == 403
+    assert alice("POST", path + "/members", {"guest": dave.jid})[0] == 403
     assert room.set(phone, "create") == Room("muclight." + s.domain).set(phone, "create") == refused
     assert room.affect(phone, member=[dave]) == room.affect(phone, owner=[dave]) == refused
     for_alice.ok("POST", path + "/members", {"guest": carol.jid})

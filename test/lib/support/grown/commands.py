@@ -17,7 +17,7 @@ from support.grown.watch import Watch
 
 VALUES = {
     **dict.fromkeys(("jid", "user", "address", "account", "owner", "from"), ANN),
-    **dict.fromkeys(("to", "contact", "guest", "with"), BOB),
+    **dict.fromkeys(("to", "contact", "guest", "with", "person"), BOB),
     "domain": DOMAIN, "room": HALL.jid, "password": PASSWORD, "group": "staff", "type": "people",
     "node": BLOG.node, "client": "desk", "nick": "bob", "role": "visitor", "show": "away", "size": "1",
     "subscription": "both", "time": "2020-01-01T00:00:00Z", "element": "<y xmlns='urn:example:y'/>",
