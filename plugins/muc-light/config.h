@@ -2,7 +2,7 @@
  * muc-light/config.h - the configuration of a room: fields that the operator has chosen
  *
  * A room stores, as one element, the fields that somebody has set. The others have their defaults.
- * Unless the operator has a field `data`, there is one for a JSON object, which is shown only while it is set.
+ * Unless the operator has a field `data`, there is one for a JSON object, shown only while it is set.
  */
 #ifndef LIGHT_CONFIG_H
 #define LIGHT_CONFIG_H

@@ -648,7 +648,8 @@ ACCOUNT_COMMAND(account_suspended, "account suspended", "GET /suspensions",
 }
 
 const struct mk_command *const mk_commands_account[] = {
-	&command_account_register, &command_account_put, &command_account_password, &command_account_unregister,
+	&command_account_register, &command_account_put, &command_account_password,
+	&command_account_unregister,
 	&command_account_logout, &command_account_check, &command_account_usage, &command_account_features,
 	&command_account_list, &command_account_search, &command_account_count,
 	&command_account_suspend, &command_account_resume, &command_account_suspended, NULL

@@ -1,7 +1,7 @@
 /*
  * command-results/account_request.h - a command that is an account's request by XMPP
  *
- * The same filters and block lists judge it as if an app had sent it, and it reaches any node, region or server.
+ * Filters and block lists judge it as if an app had sent it, and it reaches any node, region or server.
  */
 #ifndef ACCOUNT_REQUEST_H
 #define ACCOUNT_REQUEST_H
