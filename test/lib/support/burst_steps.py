@@ -94,6 +94,7 @@ ENABLE_PUSH = Iq(None, "<enable xmlns='urn:xmpp:push:0' jid='push.{domain}' node
 # The steps of a family, in their order. Its other commands take the place of the dots, or else come last.
 FAMILIES: dict[str, list[Any]] = {
     "account": [Command("account register", {"jid": "new{k}@{domain}"}),
+                Command("account put", {"jid": "put{k}@{domain}", "name": "n{k}"}),
                 query("{domain}", "jabber:iq:register",
                       "<username>{local}</username><password>a long secret</password>"),
                 ..., Command("account unregister")],

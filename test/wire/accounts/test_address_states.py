@@ -232,12 +232,12 @@ def codes_for(s, person):
     group, found = next(names), {}
     s.ctl("group", "create", DOMAIN, group)
     values = {**VALUES, "domain": DOMAIN, "group": group, "days": 300, "size": 1,
-              **dict.fromkeys(("to", "contact", "guest"), "other@" + DOMAIN)}
+              **dict.fromkeys(("to", "contact", "guest", "person"), "other@" + DOMAIN)}
     for c in sorted(s.command("commands")["rows"], key=lambda c: ORDER.get(c["name"], 0)):
         needed = [a["name"] for a in c["args"] if not a["optional"] or a["name"] == "text"]
         hers = [a["name"] for a in c["args"] if a["type"] == "jid" and a["name"] in PEOPLE_ARGUMENTS
                 and not a["optional"]]
-        if hers and c["name"] != "account register":
+        if hers and c["name"] not in ("account register", "account put"):
             values["room"] = "%s@%s.%s" % (group, "muclight" if "light" in c["name"] else "conference",
                                            DOMAIN)
             args = {**{name: values.get(name, "word") for name in needed}, hers[0]: person.jid}

@@ -161,7 +161,8 @@ def test_the_list_counts_what_is_unread(talk):
     last = bob.entry(his, alice.send(hers, "two"))
     eventually(lambda: bob.ok("GET", "/unread") == {"chats": 1, "messages": 2})
     assert bob.chats() == {his.jid: {"chat": his.jid, "type": last["type"], "unread": 2, "last": last,
-                                     "muted_until": None, "archived": False}}
+                                     "muted_until": None, "archived": False, "picture": None,
+                                     "name": "Untitled" if last["type"] == "group" else None}}
     assert alice.chats()[hers.jid]["unread"] == 0
     bob.ok("PUT", "/chats/%s/read" % his.jid, {"id": last["id"]})
     assert bob.ok("GET", "/unread") == {"chats": 0, "messages": 0}

@@ -114,7 +114,7 @@ def test_nobody_else_gets_such_an_account(s: Any) -> None:
 
 def test_only_a_token_for_accounts_creates_one(s: Any) -> None:
     def bearer(commands: str) -> str:
-        return "Bearer " + s.command("api-token create", name=commands, commands=commands)["rows"][0]["token"]
+        return "Bearer " + s.request("api-token create", name=commands, commands=commands)["rows"][0]["token"]
 
     jid, alice = "erin@" + s.domain, App(s)
     for who in bearer("chat"), bearer("vcard"), bearer("muc-light"), alice.who:
@@ -216,7 +216,7 @@ def test_only_a_member_has_a_group_s_title_in_her_list(s: Any) -> None:
 def test_long_lists_have_all_names(s: Any) -> None:
     alice, people = App(s), {"many%d@%s" % (k, s.domain): str(k) * 80 for k in range(120)}
     for jid, name in people.items():
-        s.command("account put", jid=jid, name=name, picture=URL + "x" * 990)
+        assert s.request("account put", jid=jid, name=name, picture=URL + "x" * 990)["ok"]
         s.command("chat send", user=jid, text="x" * 300, **{"with": alice.jid})
     room = alice.ok("POST", "/light-rooms", {"members": list(people), "name": "Tea"})["room"]
     members = alice.ok("GET", "/light-rooms/%s/members" % room)["items"]

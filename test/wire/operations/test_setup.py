@@ -41,7 +41,7 @@ def test_it_can_be_repeated(s, connect):
     s.start()
     s.setup(DOMAIN, "alice", input="first")
     before = s.files()
-    assert len(before) == 4
+    assert len(before) == 5
     assert "alice@home.test: there already" in s.setup(DOMAIN, "alice", input="second")
     s.stop()
     s.setup(DOMAIN)
