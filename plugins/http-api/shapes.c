@@ -14,6 +14,10 @@
 #define SENT_IDS FIELDS( \
 	{ "client_id", "text", "The id that the request has named, or a new one." }, \
 	{ "id", "text?", "The id by which others name it." })
+#define NAMED \
+	{ "name", "text?", "A person's name, or a group's title." }, \
+	{ "picture", "text?", "The URL of a person's picture." }
+#define OWN_PROFILE FIELDS({ "jid", "text", NULL }, NAMED, { "data", "object?", "The app's own." })
 #define WITH_FILES FIELDS({ "files?", "NewFile[]", NULL })
 
 #define WEBHOOK(kinds) \
@@ -70,7 +74,7 @@ const struct shape shapes[] = {
 		{ "unread", "int", NULL },
 		{ "muted_until", "time?", NULL },
 		{ "archived", "bool", NULL },
-		{ "last", "Entry?", NULL }), NULL },
+		{ "last", "Entry?", NULL }, NAMED), NULL },
 	{ "chat_unread_result", NULL, FIELDS({ "chats", "int", NULL }, { "messages", "int", NULL }), NULL },
 	{ "chat_history_result", NULL, FIELDS({ "items", "Entry[]", NULL }), NULL },
 	{ "chat_positions_result", NULL, FIELDS({ "items", "chat_positions_item[]", NULL }), NULL },
@@ -86,6 +90,22 @@ const struct shape shapes[] = {
 	{ "chat_delete_result", NULL, SENT_IDS, NULL },
 	{ "chat_react_result", NULL, SENT_IDS, NULL },
 	{ "chat_read_result", NULL, SENT_IDS, NULL },
+
+	{ "account_put_result", NULL, FIELDS({ "jid", "text", NULL }, { "created", "bool", NULL }), NULL },
+	{ "vcard_profile_result", NULL, OWN_PROFILE, NULL },
+	{ "vcard_update_result", NULL, OWN_PROFILE, NULL },
+	{ "vcard_lookup_result", NULL, FIELDS({ "jid", "text", NULL }, NAMED), NULL },
+	{ "vcard_picture_result", NULL, FIELDS({ "put", "text", NULL }, { "get", "text", NULL }), NULL },
+	{ "muc_light_start_request", NULL, FIELDS({ "members?", "text[]", NULL }), NULL },
+	{ "muc_light_start_result", NULL, FIELDS({ "room", "text", NULL }), NULL },
+	{ "muc_light_member_result", NULL, FIELDS(
+		{ "affiliation", "owner|member", NULL },
+		{ "name", "text", "The group's title." },
+		{ "data", "object?", "The app's own." }), NULL },
+	{ "muc_light_members_result", NULL, FIELDS({ "items", "muc_light_members_item[]", NULL }), NULL },
+	{ "muc_light_members_item", NULL, FIELDS(
+		{ "jid", "text", NULL },
+		{ "affiliation", "owner|member", NULL }, NAMED), NULL },
 
 	{ "ChatWebhook", "An entry was accepted for a user.", FIELDS(
 		WEBHOOK("chat|members"), ADDRESSED,

@@ -236,6 +236,7 @@ def test_a_token_takes_over_no_administrator(s):
     assert works(s, OPS) and works(s, BOSS)
     hired = "hired@" + DOMAIN
     with reloaded(s, admins(s), domain_administrators=[s.boss.jid, hired]):
+        assert run(s, tenant, "account put", jid=hired)[0] == 403
         assert [run(s, who, "account register", jid=hired, password="first")[0]
                 for who in (tenant, whole)] == [403, 200]
 

@@ -154,6 +154,7 @@ def test_no_level_silences_the_audit_log(s):
     ("region ca", {"region": "b", "addresses": "127.0.0.1", "dry-run": True}),
     ("region join", {"token": "x"}), ("region secret", {}), ("region remove", {"region": "b"}),
     ("account register", {"jid": "absent@" + DOMAIN, "password": "mine"}),
+    ("account put", {"jid": "absent@" + DOMAIN}),
     ("account check", {"jid": "ops@" + DOMAIN, "password": "secret-ops"})])
 def test_what_needs_a_password(s, command, args):
     status, answer = run(s, token(s)[0], command, **args)
