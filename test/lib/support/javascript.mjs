@@ -37,6 +37,20 @@ Object.assign(globalThis, {
 			look();
 		}),
 
+	/** Node has no localStorage without a file. */
+	makeStorage(items = new Map()) {
+		return {
+			items,
+			get length() {
+				return items.size;
+			},
+			key: (at) => [...items.keys()][at] ?? null,
+			getItem: (key) => items.get(key) ?? null,
+			setItem: (key, value) => void items.set(key, value),
+			removeItem: (key) => void items.delete(key),
+		};
+	},
+
 	texts: (chat) => chat.messages.map((message) => message.text),
 
 	/** The ChatError with which a call fails. */

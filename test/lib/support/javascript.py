@@ -93,14 +93,17 @@ def add_web(s: Server) -> None:
 
 
 class Network(Relay):
-    """The way from one app to the server. It can also swallow what either side sends."""
+    """The way from one app to the server. It keeps the `answers`, and can swallow what either side sends."""
 
     def __init__(self, port: int) -> None:
         self.swallows_requests = self.swallows_answers = self.swallows_acknowledgements = False
+        self.answers = bytearray()
         super().__init__(socket.create_server(("127.0.0.1", 0)), ("127.0.0.1", port))
         self.url = "ws://127.0.0.1:%d/xmpp-websocket" % self.listener.getsockname()[1]
 
     def alter(self, data: bytes, sends: bool) -> bytes:
+        if not sends:
+            self.answers += data
         if self.swallows_acknowledgements and not sends:
             data = re.sub(rb"(?s)\x81.<a [^>]*/>", b"", data)
         return b"" if (self.swallows_requests if sends else self.swallows_answers) else data

@@ -1,4 +1,5 @@
 """The library meerkat-chat in Node, as `npm pack` makes it, against a real server."""
+# flake8: noqa: F811
 
 import contextlib
 import json
@@ -11,107 +12,18 @@ import xml.etree.ElementTree as ET
 
 import pytest
 
-import mk
 from mk.nodes import Nodes, where
 from support import chat, javascript
 from support.chat_story import Story
 from support.filter import judge  # noqa: F401
-from support.javascript import Network, Node, token
+from support.javascript import token
+from support.library import SEND, app, both, js, numbers, project, server  # noqa: F401
 
 pytestmark = [pytest.mark.outside("starts Node"),
               pytest.mark.skipif(not shutil.which("npm"), reason="not installed: npm")]
 
 EXAMPLES = json.loads(pathlib.Path(javascript.__file__).with_name("chat_examples.json").read_text())
 FIRST, LAST = map(int, os.environ.get("MEERKAT_TEST_SEEDS", "1-2").split("-"))
-
-
-@pytest.fixture(scope="module")
-def project():
-    with javascript.project() as folder:
-        yield folder
-
-
-@pytest.fixture(scope="module")
-def server():
-    s = mk.Server(javascript.SETTINGS)
-    javascript.add_web(s)
-    plugins = s.config["host_types"]["people"]["plugins"]
-    plugins["upload"]["max_size"] = "100KB"
-    plugins.update({"chat": {}, "http-api": {"accounts": True}})
-    s.start()
-    yield s
-    s.close()
-
-
-class App(Node):
-    """Each client is a global of JavaScript, and has its own entry in `networks`."""
-
-    def __init__(self, folder, server):
-        super().__init__(folder)
-        self.server, self.networks, self.accounts = server, {}, {}
-
-    def add(self, name, account=None, connect=True, **options):
-        account = self.accounts[name] = account or self.server.account()
-        network = self.networks[name] = Network(self.server.ws_port)
-        self(f"void (globalThis.{name} = makeClient(options, token))", token=token(account.user),
-             options={"user": account.jid, "url": network.url, **options})
-        if connect:
-            self(f"{name}.connect()")
-        return account
-
-    def group(self, owner, *members):
-        room = "of-%s@muclight.%s" % (self.accounts[owner].user, self.server.domain)
-        self.server.ctl("muc-light", "create", room, self.accounts[owner].jid, "--fields", "roomname=Bikes")
-        for name in members:
-            self.server.ctl("muc-light", "affiliation", room, "--jid", self.accounts[name].jid,
-                            "--affiliation", "member")
-        self(f"until(() => [{', '.join((owner, *members))}].every((client) => "
-             f"client.chat(room).members.length === {len(members) + 1}))", room=room)
-        return room
-
-    def pair(self, type_, **options):
-        """alice and bob, whose sides of one chat are a and b, with nothing unread."""
-        alice, bob = self.add("alice", **options), self.add("bob")
-        room = self.group("alice", "bob") if type_ == "group" else None
-        self("[globalThis.a, globalThis.b] = [alice.chat(ofAlice), bob.chat(ofBob)];\n"
-             "Promise.all([a.markRead(), b.markRead()])", ofAlice=room or bob.jid, ofBob=room or alice.jid)
-        return alice, bob
-
-    def cut(self, name):
-        self.networks[name].down()
-        self(f"until(() => {name}.status === 'connecting')")
-
-    def mend(self, name):
-        self.networks[name].up()
-        self(f"until(() => {name}.status === 'online')")
-
-
-@contextlib.contextmanager
-def app(project, server):
-    js = App(project, server)
-    try:
-        yield js
-        js.close()
-    finally:
-        js.process.kill()
-        for network in js.networks.values():
-            network.close()
-
-
-@pytest.fixture
-def js(project, server):
-    with app(project, server) as made:
-        yield made
-
-
-both = pytest.mark.parametrize("type_", ["direct", "group"])
-
-
-def numbers(start, end):
-    return [str(n) for n in range(start, end)]
-
-
-SEND = "Promise.all(all.map((text) => a.send(text))).then(() => {})"
 
 
 # ---- chatting ---------------------------------------------------------------------------------------
@@ -614,12 +526,32 @@ def test_the_first_connection_fails_with_its_cause_and_can_be_repeated(js):
     js("alice.tokens = [{ token: 'x' }]")
     assert js("failure(() => alice.connect())")["code"] == "token"
     js.networks["alice"].down()
-    error = js("failure(() => alice.connect())")
+    error = js("failure(() => alice.connect({ retry: false }))")
     assert error["code"] == "unreachable" and js.networks["alice"].url in error["message"]
     js.networks["alice"].up()
     assert js("const early = failure(() => alice.connect()); await alice.disconnect();\n"
               "early")["code"] == "offline"
     assert js("await Promise.all([alice.connect(), alice.connect()]);\n alice.status") == "online"
+
+
+def test_the_first_connection_outlasts_a_server_and_a_backend_that_are_away(js):
+    js.add("alice", connect=False)
+    js.add("bob")
+    js.networks["alice"].down()
+    js("""globalThis.connected = alice.connect();
+       globalThis.sent = alice.chat(bob.user).send("Hi");
+       await until(() => alice.error?.code === "unreachable");
+       alice.tokens.push(new Error("down"));
+       until(() => alice.error.code === "token")""")
+    js.networks["alice"].up()
+    got, errors = js("await connected; await sent; await until(() => bob.got.length);\n"
+                     "[bob.got, alice.errors]")
+    assert got == ["Hi"] and len(errors) == 1 and js.networks["alice"].url in errors[0]
+
+
+def test_a_domain_that_the_server_does_not_have_is_not_tried_again(js):
+    js.add("alice", connect=False, user="alice@unknown.test")
+    assert js("failure(() => alice.connect())")["reason"] == "host-unknown"
 
 
 def test_a_server_that_lacks_something_is_named(project, make_server):

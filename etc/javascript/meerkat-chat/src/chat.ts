@@ -1,15 +1,41 @@
 // One chat: what the app does with it, and what the client tells it.
 
 import xml from "@xmpp/xml";
+import { reportMessage } from "./account.js";
 import type { ChatError } from "./errors.js";
 import { fold } from "./fold.js";
 import { type Item, isObject, keyOf, NS, randomId, writeMessage } from "./form.js";
-import { check, checkContent, checkFields, checkText } from "./input.js";
+import { changeRole, configureGroup, readGroup } from "./groups.js";
+import { type InboxRow, setProperty } from "./inbox.js";
+import {
+	check,
+	checkAddress,
+	checkContent,
+	checkCount,
+	checkFields,
+	checkGroupFields,
+	checkText,
+} from "./input.js";
+import type { ChatList } from "./list.js";
 import { Outbox, type OwnItem } from "./outbox.js";
-import { type InboxRow, readArchive, readGroup } from "./queries.js";
+import { isNotFound, readArchive, readMarks } from "./queries.js";
+import type { SavedEntries } from "./saved.js";
+import { search } from "./search.js";
 import type { Session } from "./session.js";
 import { type Read, Timeline } from "./timeline.js";
-import type { Chat, Draft, Entry, Header, Member, Message } from "./types.js";
+import type {
+	Chat,
+	Draft,
+	Entry,
+	GroupFields,
+	Header,
+	Member,
+	Message,
+	Profile,
+	Report,
+	Search,
+	SearchResult,
+} from "./types.js";
 import { Typing } from "./typing.js";
 
 const FIELDS = ["text", "files", "data", "reply_to"];
@@ -17,8 +43,12 @@ const FIELDS = ["text", "files", "data", "reply_to"];
 const KEPT = 500;
 /** So many of the last entries are searched for a `client_id` that the app has chosen. */
 const REPEAT_DEPTH = 200;
+/** The largest page of a server with default settings. */
+const JUMP_PAGE = 250;
+/** A hundred years, in seconds. */
+const MUTE_MAX = 100 * 365 * 86_400;
 
-/** What a chat needs of its client. */
+/** What a chat and the other parts need of their client. */
 export interface Host {
 	readonly user: string;
 	readonly timeout: number;
@@ -30,18 +60,25 @@ export interface Host {
 	online<T>(work: (session: Session) => Promise<T>): Promise<T>;
 	checkStarted(): void;
 	isOnline(user: string): boolean;
-	/** Puts the chat at the top of the list, or removes it. */
-	list(chat: ChatState, isListed: boolean): void;
-	/** Reads the list again. Without `isNeeded`, only if an answer is under way, which is outdated. */
-	recount(isNeeded: boolean): void;
+	profile(user: string): Profile;
+	/** Deletes somebody else's message in a group. */
+	moderate(group: string, id: string): Promise<void>;
+	list(): ChatList;
+	readonly saved?: SavedEntries;
+	chat(address: string): ChatState;
+	/** Also those that are not listed. */
+	chats(): Iterable<ChatState>;
+	/** Whether an entry or a row belongs to one of the library's chats. */
+	isChat(of: Pick<Header, "chat" | "type">): boolean;
 	changed(): void;
 	arrived(item: Item, chat: ChatState): void;
+	/** For a failure that no call is waiting for. */
 	report(error: ChatError): void;
 }
 
 export class ChatState implements Chat {
-	name: string | null = null;
-	members: Member[] = [];
+	data: Chat["data"] = null;
+	members: Chat["members"] = [];
 	unread = 0;
 	readonly address: string;
 	readonly type: Header["type"];
@@ -50,10 +87,15 @@ export class ChatState implements Chat {
 	readonly #outbox: Outbox;
 	readonly #typing: Typing;
 	readonly #errors = new Map<string, ChatError>();
+	#groupName: string | null = null;
+	/** The server's read positions, for marks that are older than the loaded entries. */
+	#marks?: [string, string][];
 	#folded?: Message[];
 	#isLoaded = false;
 	#isTrimming = false;
 	#isSearching = false;
+	/** Another client may have sent a restored entry just now. */
+	#isSearchDue = false;
 	#isOrderDue = false;
 	/** The key of the notice by which the user has returned to the group, until the archive is read up to it. */
 	#return?: string;
@@ -81,23 +123,53 @@ export class ChatState implements Chat {
 			timeout: host.timeout,
 			prepare: (item) => this.#prepare(item),
 			flush: () => this.flush(),
+			finished: ({ entry }) => host.saved?.remove(entry),
 			accepted: (item) => {
 				this.#timeline.see(item);
 				this.#timeline.add(item);
 				this.#outbox.settle(item.key);
 				this.#changed();
-				if (this.#needsRecount(item.entry, true)) host.recount(true);
+				this.#recount(item.entry, true);
 				if (this.#timeline.hasCrossed(item)) this.#putInOrder();
 			},
 			failed: (item, error) => {
 				this.#errors.set(item.key, error);
 				this.#timeline.add(item);
 				// The attempt has listed a group that the user is not in.
-				if (type === "group" && error.reason === "item-not-found") host.list(this, false);
+				if (type === "group" && error.reason === "item-not-found") host.list().remove(this);
 				this.#changed();
 				this.flush();
 			},
 		});
+	}
+
+	get name(): string | null {
+		return this.type === "group" ? this.#groupName : this.#host.profile(this.address).name;
+	}
+
+	get picture(): string | null {
+		return this.type === "group" ? null : this.#host.profile(this.address).picture;
+	}
+
+	get mutedUntil(): string | null {
+		const until = this.#row?.mutedUntil ?? 0;
+		return until > Date.now() ? new Date(until).toISOString() : null;
+	}
+
+	get archived(): boolean {
+		return this.#row?.archived ?? false;
+	}
+
+	get readPositions(): Record<string, string> {
+		const positions = new Map(this.#marks);
+		for (const { entry } of this.#timeline.items)
+			if (entry.kind === "read") positions.set(entry.from, entry.target);
+		// Among loaded messages, a mark for an earlier one moves nothing back.
+		for (const { id, read_by } of this.messages) for (const reader of read_by) positions.set(reader, id);
+		const members = new Set(this.members.map(({ jid }) => jid));
+		return Object.fromEntries(
+			[...positions].filter(([user]) => this.type === "direct" || members.has(user)),
+		);
 	}
 
 	get messages(): Message[] {
@@ -124,9 +196,15 @@ export class ChatState implements Chat {
 	}
 
 	async load(count = 30): Promise<void> {
-		check(typeof count === "number" && count >= 0, "The count must be a number of messages.");
+		checkCount(count);
 		this.#isLoaded = true;
 		await this.#loadUntil(() => this.messages.length >= count);
+		if (this.#marks || !this.hasOlder) return;
+		// The messages are of use without them, and the next load() asks again.
+		this.#marks = await this.#host
+			.online((session) => readMarks(session, this.address))
+			.catch(() => undefined);
+		this.#host.changed();
 	}
 
 	loadOlder(count = 30): Promise<void> {
@@ -142,7 +220,7 @@ export class ChatState implements Chat {
 			this.messages.findLast(({ from, client_id }) => keyOf(from, client_id) === item.key);
 		// After a refusal, a server without the plugin chat has the first attempt in its history, unmarked.
 		item.mayBeRepeat = !!fields.client_id && this.#errors.get(item.key)?.code !== "refused";
-		if (fields.client_id && (this.#errors.has(item.key) || find()?.error)) this.#discard(item.key);
+		if (fields.client_id && (this.#errors.has(item.key) || find()?.error)) this.#discard(item.entry);
 		this.#typing.stop("active");
 		await (fields.client_id && find() ? this.#outbox.get(item.key) : this.#enqueue(item));
 		return find() ?? (fold([item])[0] as Message);
@@ -161,10 +239,11 @@ export class ChatState implements Chat {
 	}
 
 	async delete(which: string | Message): Promise<void> {
-		const { from, id, client_id, error } = this.#find(which);
-		check(from === this.#host.user, "Only its author can delete a message.");
-		if (error) this.#discard(keyOf(from, client_id));
-		else await this.#enqueue(this.#item({ kind: "delete", ...this.#header(), target: id }));
+		const message = this.#find(which);
+		const { user } = this.#host;
+		if (message.from !== user) await this.#moderate(message);
+		else if (message.error) this.#discard(message);
+		else await this.#enqueue(this.#item({ kind: "delete", ...this.#header(), target: message.id }));
 	}
 
 	async react(which: string | Message, reactions: string[]): Promise<void> {
@@ -178,12 +257,13 @@ export class ChatState implements Chat {
 		);
 	}
 
-	async markRead(): Promise<void> {
+	async markRead(which?: string | Message): Promise<void> {
 		const { user } = this.#host;
 		// The user's own message resets the count, but tells the others nothing.
-		const theirs = this.messages.findLast(({ from }) => from !== user);
-		const target =
-			this.unread > 0 ? this.#lastId : theirs?.read_by.includes(user) ? undefined : theirs?.id;
+		const end = which === undefined ? undefined : this.#find(which);
+		const theirs = end ?? this.messages.findLast(({ from }) => from !== user);
+		const isNew = theirs && theirs.from !== user && !theirs.read_by.includes(user);
+		const target = !end && this.unread > 0 ? this.#lastId : isNew ? theirs.id : undefined;
 		if (target === undefined || target === this.#markedId) return;
 		const done = this.#enqueue(this.#item({ kind: "read", ...this.#header(), target }));
 		this.#markedId = target;
@@ -194,16 +274,128 @@ export class ChatState implements Chat {
 		if (this.#host.session()) this.#typing.keyPressed();
 	}
 
+	async mute(seconds = Infinity): Promise<void> {
+		check(typeof seconds === "number" && seconds >= 0, "mute() takes a number of seconds; 0 ends it.");
+		await this.#setProperty("mute", String(Math.ceil(Math.min(seconds, MUTE_MAX))));
+	}
+
+	async archive(isArchived = true): Promise<void> {
+		check(typeof isArchived === "boolean", "archive() takes true or false.");
+		await this.#setProperty("archive", String(isArchived));
+	}
+
+	async report(which: string | Message, report: Report = {}): Promise<void> {
+		const { user } = this.#host;
+		const message = this.#find(which);
+		checkFields(report, "A report", ["reason", "text"]);
+		const { reason = "spam" } = report;
+		const text = checkText(report.text, "The text");
+		check(reason === "spam" || reason === "abuse", 'The reason must be "spam" or "abuse".');
+		check(message.from !== user, "The user can't report her own message.");
+		// The list's last message has no cursor, nor has a live one without the plugin stanza-id.
+		if (!message.cursor) await this.#host.online((session) => this.catchUp(session));
+		const stored = message.cursor ? message : await this.jumpTo(message);
+		check(stored?.cursor, "The server's history does not have that message.");
+		await this.#host.online((session) => reportMessage(session, user, stored, { reason, text }));
+	}
+
+	search(words: string, count?: number): Promise<Search> {
+		return search(this.#host, words, count, () => [this]);
+	}
+
+	async jumpTo(result: SearchResult): Promise<Message | null> {
+		check(
+			result?.chat === this.address,
+			`jumpTo() takes a result of a search, from the chat ${this.address}.`,
+		);
+		const find = () => this.#timeline.originalOf(keyOf(result.from, result.client_id));
+		this.#isLoaded = true;
+		await this.#loadUntil(() => !!find(), JUMP_PAGE);
+		const key = find()?.key;
+		return this.messages.find((one) => keyOf(one.from, one.client_id) === key && !one.deleted) ?? null;
+	}
+
+	async update(fields: GroupFields): Promise<void> {
+		checkFields(fields, "A change of a group", ["name", "data"]);
+		const checked = checkGroupFields(fields);
+		check(checked.name !== undefined || checked.data !== undefined, "Give a name or data.");
+		await this.#changeGroup((session) => configureGroup(session, this.address, checked));
+	}
+
+	async add(user: string): Promise<void> {
+		await this.#changeRole(user, (role) => (role === "none" ? "member" : role));
+	}
+
+	async setRole(user: string, role: "owner" | "member"): Promise<void> {
+		check(role === "owner" || role === "member", 'The role must be "owner" or "member".');
+		await this.#changeRole(user, () => role);
+	}
+
+	async remove(user: string): Promise<void> {
+		if (checkAddress(user) === this.#host.user) await this.leave();
+		else await this.#changeRole(user, () => "none");
+	}
+
+	async leave(): Promise<void> {
+		await this.#changeRole(this.#host.user, () => "none").catch((error) => {
+			if (!isNotFound(error)) throw error;
+		});
+		await this.#host.list().reread(this);
+	}
+
 	/** For JSON.stringify(), which would leave out the getters. */
 	toJSON(): object {
-		const { address, type, name, members, unread, last, online, typists } = this;
-		return { address, type, name, members, unread, last, online, typists };
+		const { address, type, name, picture, data, members, unread, last, online, typists } = this;
+		const { mutedUntil, archived } = this;
+		return {
+			address,
+			type,
+			name,
+			picture,
+			data,
+			members,
+			unread,
+			last,
+			online,
+			typists,
+			mutedUntil,
+			archived,
+		};
 	}
 
 	// The methods below are the client's.
 
 	get hasWaiting(): boolean {
 		return this.#outbox.items.length > 0;
+	}
+
+	get isSending(): boolean {
+		return this.#outbox.items.some(({ entry }) => entry.kind === "message");
+	}
+
+	/** Whether the chat has a later edit or a deletion of what a search has found. The server's index lags. */
+	isOutdated({ key, entry: found }: Item): boolean {
+		const named = found.kind === "edit" ? found.target : found.client_id;
+		const ids = [named, found.id, this.#timeline.originalOf(keyOf(found.from, named))?.entry.id];
+		const items = this.#timeline.items.filter(({ entry }) => entry.from === found.from);
+		const lastEdit = items.findLast(({ entry }) => entry.kind === "edit" && entry.target === named);
+		return (
+			(!!lastEdit && lastEdit.key !== key) ||
+			items.some(({ entry }) => entry.kind === "delete" && ids.includes(entry.target))
+		);
+	}
+
+	/** An entry from the app's storage, which an earlier client has left unconfirmed. */
+	restore(item: OwnItem): void {
+		if (this.#outbox.get(item.key)) return;
+		if (this.#errors.has(item.key)) this.#discard(item.entry);
+		item.mayBeRepeat = this.#isSearchDue = true;
+		const report = (error: unknown) => this.#host.report(error as ChatError);
+		try {
+			this.#enqueue(item).catch(report);
+		} catch (error) {
+			report(error);
+		}
 	}
 
 	setRow(row: InboxRow | undefined): void {
@@ -234,8 +426,19 @@ export class ChatState implements Chat {
 
 	async readGroup(session: Session): Promise<void> {
 		const group = await readGroup(session, this.address);
-		this.name = group?.name ?? this.name;
-		this.members = group?.members ?? [];
+		const { profile } = this.#host;
+		this.#groupName = group?.name ?? this.#groupName;
+		this.data = group?.data ?? null;
+		// Getters, so that only the profiles are read that the app shows.
+		this.members = (group?.members ?? []).map((member) => ({
+			...member,
+			get name() {
+				return profile(member.jid).name;
+			},
+			get picture() {
+				return profile(member.jid).picture;
+			},
+		}));
 		this.#host.changed();
 	}
 
@@ -276,13 +479,15 @@ export class ChatState implements Chat {
 		const session = this.#host.session();
 		if (!session || this.#isSearching) return;
 		const doubtful = this.#outbox.items.filter((item) => item.mayBeRepeat);
-		if (doubtful.length > 0 && !this.#hasRepeatDepth()) {
+		if (doubtful.length > 0 && (this.#isSearchDue || !this.#hasRepeatDepth())) {
 			this.#search();
 			return;
 		}
 		for (const item of doubtful) {
 			item.mayBeRepeat = false;
-			if (this.#timeline.has(item.key)) this.#outbox.settle(item.key);
+			if (!this.#timeline.has(item.key)) continue;
+			this.#outbox.settle(item.key);
+			this.#host.list().reread(this); // The attempt has put the chat at the top.
 		}
 		if (doubtful.length > 0) this.#changed();
 		this.#outbox.flush(session);
@@ -301,7 +506,33 @@ export class ChatState implements Chat {
 	}
 
 	failWaiting(error: ChatError): void {
-		for (const { key } of this.#outbox.items) this.#outbox.settle(key, error);
+		for (const { key } of this.#outbox.items) this.#outbox.giveUp(key, error);
+	}
+
+	async #setProperty(name: string, value: string): Promise<void> {
+		await this.#host.online((session) => setProperty(session, this.address, name, value));
+		await this.#host.list().reread(this);
+	}
+
+	async #changeGroup(change: (session: Session) => Promise<void>): Promise<void> {
+		check(this.type === "group", `The chat ${this.address} is no group.`);
+		await this.#host.online(async (session) => {
+			await change(session);
+			await this.readGroup(session);
+		});
+	}
+
+	#changeRole(user: string, decide: (role: Member["role"]) => Member["role"]): Promise<void> {
+		const jid = checkAddress(user);
+		return this.#changeGroup((session) => changeRole(session, this.address, jid, decide));
+	}
+
+	async #moderate({ id, deleted }: Message): Promise<void> {
+		const isOwner = this.members.some(({ jid, role }) => jid === this.#host.user && role === "owner");
+		check(isOwner, "Only its author or a group's owner can delete a message.");
+		if (deleted) return;
+		await this.#host.moderate(this.address, id);
+		await this.#host.online((session) => this.catchUp(session));
 	}
 
 	#fold(first: Item[]): Message[] {
@@ -322,13 +553,9 @@ export class ChatState implements Chat {
 		this.#isOrderDue = true;
 		await this.#reading;
 		this.#isOrderDue = false;
-		await this.#host.online((session) => this.catchUp(session)).catch((error) => this.#report(error));
-		this.#host.recount(true);
+		await this.#host.online((session) => this.catchUp(session)).catch(this.#host.report);
+		this.#host.list().reread("all");
 		this.#host.changed();
-	}
-
-	#report(error: ChatError): void {
-		if (error.code !== "offline") this.#host.report(error);
 	}
 
 	/** Catching up first gives the entries the cursors from which history can be loaded later. */
@@ -345,12 +572,12 @@ export class ChatState implements Chat {
 		this.#changed();
 	}
 
-	#loadUntil(isEnough: () => boolean): Promise<void> {
+	#loadUntil(isEnough: () => boolean, page?: number): Promise<void> {
 		return this.#host.online(async (session) => {
 			if (this.#caughtUpIn !== session) await this.catchUp(session);
 			await this.#read(session, async (read) => {
 				while (this.hasOlder && !isEnough()) {
-					await this.#timeline.loadOlderPage(read, this.#host.since());
+					await this.#timeline.loadOlderPage(read, this.#host.since(), page);
 					this.#changed();
 				}
 			});
@@ -358,17 +585,27 @@ export class ChatState implements Chat {
 	}
 
 	#hasRepeatDepth(): boolean {
-		return !this.hasOlder || this.#timeline.items.length >= REPEAT_DEPTH;
+		const isSettled = ({ key, mayBeRepeat, sentAfter }: OwnItem) =>
+			!mayBeRepeat ||
+			sentAfter === undefined ||
+			this.#timeline.reaches(sentAfter) ||
+			this.#timeline.has(key);
+		return (
+			!this.hasOlder ||
+			(this.#timeline.items.length >= REPEAT_DEPTH && this.#outbox.items.every(isSettled))
+		);
 	}
 
 	/** All entries wait meanwhile, so they keep their order. Once is enough, as later entries arrive live. */
 	async #search(): Promise<void> {
 		this.#isSearching = true;
+		if (this.#isSearchDue) this.#caughtUpIn = undefined;
+		this.#isSearchDue = false;
 		try {
 			await this.#loadUntil(() => this.#hasRepeatDepth());
 		} catch (error) {
 			for (const { key, mayBeRepeat } of this.#outbox.items)
-				if (mayBeRepeat) this.#outbox.settle(key, error as ChatError);
+				if (mayBeRepeat) this.#outbox.giveUp(key, error as ChatError);
 		}
 		this.#isSearching = false;
 		this.flush();
@@ -402,7 +639,9 @@ export class ChatState implements Chat {
 		return { entry, key: keyOf(entry.from, entry.client_id) };
 	}
 
-	#discard(key: string): void {
+	#discard(entry: Header): void {
+		const key = keyOf(entry.from, entry.client_id);
+		this.#host.saved?.remove(entry);
 		this.#errors.delete(key);
 		this.#timeline.remove(key);
 		this.#changed();
@@ -411,8 +650,9 @@ export class ChatState implements Chat {
 	#enqueue(item: OwnItem): Promise<void> {
 		this.#host.checkStarted();
 		const done = this.#outbox.add(item);
-		if (item.mayBeRepeat) this.#host.list(this, true);
-		else this.#count(item.entry);
+		this.#host.saved?.put(item);
+		if (!item.mayBeRepeat) this.#count(item.entry);
+		else if (item.entry.kind === "message") this.#host.list().lift(this);
 		this.#changed();
 		this.flush();
 		return done;
@@ -429,6 +669,8 @@ export class ChatState implements Chat {
 			Object.assign(entry, "reply_to" in entry ? { reply_to: id } : { target: id });
 			this.#changed();
 		}
+		item.sentAfter ??= Math.max(this.#host.since(), this.#row?.stamp ?? 0);
+		this.#host.saved?.put(item);
 		// The count may have been read from the inbox since the entry was made.
 		this.#count(entry);
 	}
@@ -441,7 +683,7 @@ export class ChatState implements Chat {
 		const isLive = stamp === undefined && key !== this.#row?.last?.key;
 		if (isLive) this.#count(entry);
 		const isListed = stamp !== undefined && stamp <= (this.#row?.stamp ?? this.#host.since());
-		if (!isListed && this.#needsRecount(entry, isLive)) this.#host.recount(true);
+		if (!isListed) this.#recount(entry, isLive);
 		if (entry.kind === "message") this.#typing.set(entry.from, false);
 		if (!isOwn) this.#host.arrived(item, this);
 	}
@@ -451,11 +693,12 @@ export class ChatState implements Chat {
 		return entry.members.find(({ jid }) => jid === this.#host.user)?.role;
 	}
 
-	/** Whether only the server knows what the entry does to the list. */
-	#needsRecount(entry: Entry, isLive: boolean): boolean {
-		if (entry.kind === "read") return entry.from === this.#host.user && this.unread > 0;
-		if (entry.kind === "message") return !isLive && entry.id !== this.#lastId;
-		return entry.kind === "delete" || !!this.#roleIn(entry);
+	/** Asks the server, if only that knows what the entry does to the list. */
+	#recount(entry: Entry, isLive: boolean): void {
+		const isOwnMark = entry.kind === "read" && entry.from === this.#host.user;
+		const isMissed = entry.kind === "message" && !isLive && entry.id !== this.#lastId;
+		if (entry.kind === "delete" || (isOwnMark && this.unread > 0)) this.#host.list().reread(this);
+		else if (isMissed || this.#roleIn(entry)) this.#host.list().reread("all");
 	}
 
 	/** Anticipates the server's inbox, so that a new message and its reading need no query. */
@@ -466,16 +709,16 @@ export class ChatState implements Chat {
 			this.members = [];
 			this.#return = undefined;
 			this.setRow(undefined);
-			this.#host.list(this, false);
+			this.#host.list().remove(this);
 		} else if (entry.kind === "message") {
 			this.unread = isOwn ? 0 : this.unread + 1;
 			this.#lastId = entry.id;
-			this.#host.list(this, true);
+			this.#host.list().lift(this, entry.id);
 		} else if (entry.kind === "read" && isOwn && entry.target === this.#lastId) {
 			this.unread = 0;
 		} else {
 			return;
 		}
-		this.#host.recount(false);
+		this.#host.list().outdate(this);
 	}
 }

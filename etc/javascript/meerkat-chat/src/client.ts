@@ -1,21 +1,35 @@
 // The client: it stays connected, catches up after each break, and passes stanzas to their chats.
 
 import xml, { type Element } from "@xmpp/xml";
+import { disablePush, enablePush, readBlocked, readWebPushKey, setBlocked } from "./account.js";
 import { ChatState, type Host } from "./chat.js";
 import { ChatError } from "./errors.js";
 import { fold } from "./fold.js";
 import { bare, domainOf, NS, randomId, readAddresses, readItem, readStamp } from "./form.js";
-import { check, checkAddress, checkFields, checkText } from "./input.js";
-import {
-	enableCarbons,
-	findUploadService,
-	type InboxRow,
-	readInbox,
-	readNewestStamp,
-	requestSlot,
-} from "./queries.js";
+import { createGroup } from "./groups.js";
+import { CONVERSATION, readInbox, readNewestStamp } from "./inbox.js";
+import { check, checkAddress, checkDevice, checkFields, checkGroupFields, checkProfile } from "./input.js";
+import { ChatList } from "./list.js";
+import { Profiles } from "./profiles.js";
+import { enableCarbons, inTurns, QUERIES_MAX } from "./queries.js";
+import { moderate } from "./rest.js";
+import { SavedEntries } from "./saved.js";
+import { search } from "./search.js";
 import { refusal, Session, type Settings } from "./session.js";
-import type { Attachment, Chat, Events, Options, Status } from "./types.js";
+import type {
+	Attachment,
+	Chat,
+	Events,
+	GroupFields,
+	Options,
+	OwnProfile,
+	Profile,
+	ProfileChanges,
+	PushDevice,
+	Search,
+	Status,
+} from "./types.js";
+import { Uploads } from "./uploads.js";
 
 const CARBONS = "urn:xmpp:carbons:2";
 /** Milliseconds between attempts to connect. */
@@ -23,8 +37,8 @@ const DELAY_MIN = 500;
 const DELAY_MAX = 10_000;
 /** A token can expire on its way, so a second one is tried. More would get the user's address banned. */
 const TOKENS_MAX = 2;
-/** The server works on ten queries of a session at once. */
-const QUERIES_MAX = 8;
+/** Of each group, so many members' profiles are read with the list. */
+const MEMBERS_FIRST = 10;
 
 /** From connect() until the client is offline again. */
 interface Run {
@@ -43,7 +57,10 @@ export class ChatClient {
 	readonly #host: Host;
 	readonly #listeners = { change: new Set(), message: new Set(), entry: new Set(), error: new Set() };
 	readonly #chats = new Map<string, ChatState>();
-	#listed: ChatState[] = [];
+	readonly #list: ChatList;
+	readonly #profiles: Profiles;
+	readonly #uploads: Uploads;
+	#blocked: string[] = [];
 	/** The online devices of each contact. */
 	readonly #devices = new Map<string, Set<string>>();
 	#run?: Run;
@@ -54,13 +71,18 @@ export class ChatClient {
 	#waiting: (() => void)[] = [];
 	#error: ChatError | null = null;
 	#since?: number;
-	#uploadService?: string;
 	#isChangeDue = false;
-	/** While the list is being read again. */
-	#recounting?: { isDue: boolean };
 
 	constructor(options: Options) {
-		checkFields(options, "The options", ["user", "token", "url", "groupDomain", "timeout"]);
+		checkFields(options, "The options", [
+			"user",
+			"token",
+			"url",
+			"groupDomain",
+			"timeout",
+			"storage",
+			"apiUrl",
+		]);
 		const user = checkAddress(options.user);
 		const { token, url = `wss://${domainOf(user)}/xmpp-websocket`, timeout = 45_000 } = options;
 		check(
@@ -69,6 +91,19 @@ export class ChatClient {
 		);
 		check(/^wss?:\/\/./.test(url), `The url must begin with wss:// or ws://, but is "${url}".`);
 		check(timeout > 0 && timeout < 2 ** 31, "The timeout must be a number of milliseconds.");
+		const { storage, apiUrl = String(url).replace(/^ws(s?:\/\/[^/?]*).*/, "http$1/api/v1") } = options;
+		check(
+			/^https?:\/\/./.test(apiUrl),
+			`The apiUrl must begin with https:// or http://, but is "${apiUrl}".`,
+		);
+		check(
+			storage === undefined ||
+				(typeof storage?.setItem === "function" && typeof storage.key === "function"),
+			"The storage must have the methods of localStorage.",
+		);
+		const api = { url: String(apiUrl).replace(/\/$/, ""), user, timeout, token: () => this.#getToken() };
+		// Calls that the app has ended by disconnect() are no news to it.
+		const report = (error: ChatError) => void (error.code !== "offline" && this.#emit("error", error));
 		this.user = user;
 		this.#token = token;
 		this.#settings = { user, url: String(url), timeout, resource: `app-${randomId()}` };
@@ -81,16 +116,18 @@ export class ChatClient {
 			online: (work) => this.#online(work),
 			checkStarted: () => this.#checkStarted(),
 			isOnline: (other) => this.isOnline(other),
-			list: (chat, isListed) => {
-				this.#listed = [
-					...(isListed ? [chat] : []),
-					...this.#listed.filter((other) => other !== chat),
-				];
-			},
-			recount: (isNeeded) => {
-				if (this.#recounting) this.#recounting.isDue = true;
-				else if (isNeeded) this.#recount();
-			},
+			profile: (other) => this.#profiles.get(other),
+			moderate: (group, id) => this.#online(async () => {}).then(() => moderate(api, group, id)),
+			list: () => this.#list,
+			saved:
+				storage &&
+				new SavedEntries(storage, user, {
+					restore: (item) => this.#chat(item.entry.chat).restore(item),
+					report,
+				}),
+			chat: (address) => this.#chat(address),
+			chats: () => this.#chats.values(),
+			isChat: (of) => this.#isChat(of),
 			changed: () => this.#changed(),
 			arrived: (item, chat) => {
 				const [message] = fold([item]);
@@ -98,8 +135,11 @@ export class ChatClient {
 				if (message && message.from !== user && !message.deleted)
 					this.#emit("message", message, chat);
 			},
-			report: (error) => this.#emit("error", error),
+			report,
 		};
+		this.#list = new ChatList(this.#host);
+		this.#profiles = new Profiles(this.#host);
+		this.#uploads = new Uploads(this.#host);
 	}
 
 	/** While it is `connecting`, calls wait and messages are queued. */
@@ -114,25 +154,31 @@ export class ChatClient {
 
 	/** The user's chats, the most recent first. */
 	get chats(): readonly Chat[] {
-		return this.#listed;
+		return this.#list.chats;
 	}
 
 	/** The number of unread messages in all chats. */
 	get unread(): number {
-		return this.#listed.reduce((sum, chat) => sum + chat.unread, 0);
+		return this.#list.chats.reduce((sum, chat) => sum + chat.unread, 0);
 	}
 
-	/** Resolves when `chats` is filled. If it does, the client reconnects by itself from then on. */
-	connect(): Promise<void> {
+	/** The addresses that the user blocks. */
+	get blocked(): readonly string[] {
+		return this.#blocked;
+	}
+
+	/** Resolves when `chats` is filled. Unless `retry` is false, it outlasts failures that are temporary. */
+	connect(options?: { retry?: boolean }): Promise<void> {
 		this.#run ??= {};
 		const run = this.#run;
 		run.connected ??= new Promise((resolve, reject) => {
-			this.#stayConnected(run, resolve).then(reject, reject);
+			this.#host.saved?.open();
+			this.#stayConnected(run, options?.retry !== false, resolve).then(reject, reject);
 		});
 		return run.connected;
 	}
 
-	/** Messages that the server has not confirmed yet fail. */
+	/** Messages that the server has not confirmed yet fail. Those in a `storage` wait for the next connect(). */
 	async disconnect(): Promise<void> {
 		const session = this.#run?.session;
 		const cause = new ChatError("offline", "The client was disconnected.");
@@ -146,36 +192,78 @@ export class ChatClient {
 		return this.#chat(checkAddress(address));
 	}
 
-	/** The server tells this only of the user's contacts. */
+	/** The server tells this of the user's contacts, and where the site allows it of her groups' members. */
 	isOnline(user: string): boolean {
 		return this.#devices.has(checkAddress(user));
 	}
 
+	/** The user becomes its owner. It lacks those of `members` who have blocked her. */
+	async createGroup(group: GroupFields & { members?: string[] } = {}): Promise<Chat> {
+		checkFields(group, "A group", ["name", "data", "members"]);
+		check(Array.isArray(group.members ?? []), "The members must be an array of addresses.");
+		const others = [...new Set(group.members?.map(checkAddress))].filter((user) => user !== this.user);
+		const { name, data } = checkGroupFields(group);
+		const fields = { name: name ?? undefined, data: data ?? undefined };
+		const address = `${randomId()}@${this.#groupDomain}`;
+		await this.#online(async (session) => {
+			await createGroup(session, address, fields, others);
+			await this.#chat(address).readGroup(session);
+		});
+		await this.#list.reread("all");
+		return this.#chat(address);
+	}
+
+	/** Finds the first `count` (30) messages in the user's chats that have all the words. */
+	search(words: string, count?: number): Promise<Search> {
+		const groups = () => this.#list.chats.filter(({ type }) => type === "group");
+		return search(this.#host, words, count, () => [null, ...groups()]);
+	}
+
+	/** What the client knows now. It reads the profile if need be, and then reports a `change`. */
+	profile(user: string = this.user): Profile {
+		return this.#profiles.get(checkAddress(user));
+	}
+
+	/** Reads a profile from the server. Only the user's own has `data`. */
+	async loadProfile(user: string = this.user): Promise<OwnProfile> {
+		return this.#profiles.load(checkAddress(user));
+	}
+
+	/** Changes the given fields of the user's profile. Null removes one. */
+	async setProfile(changes: ProfileChanges): Promise<void> {
+		const { picture, ...rest } = checkProfile(changes);
+		const isFile = picture instanceof Blob;
+		const url = isFile ? (await this.#uploads.store(picture, "picture", true)).url : picture;
+		await this.#profiles.change({ ...rest, picture: url });
+	}
+
+	block(user: string): Promise<void> {
+		return this.#setBlocked(user, true);
+	}
+
+	unblock(user: string): Promise<void> {
+		return this.#setBlocked(user, false);
+	}
+
+	/** Registers this device for push notifications. */
+	async enablePush(device: PushDevice): Promise<void> {
+		const checked = checkDevice(device, domainOf(this.user));
+		await this.#online((session) => enablePush(session, checked));
+	}
+
+	async disablePush(device: PushDevice): Promise<void> {
+		const checked = checkDevice(device, domainOf(this.user));
+		await this.#online((session) => disablePush(session, checked));
+	}
+
+	/** The `applicationServerKey` for a browser's `pushManager.subscribe()`. */
+	webPushKey(): Promise<string> {
+		return this.#online((session) => readWebPushKey(session, `push.${domainOf(this.user)}`));
+	}
+
 	/** Stores a file on the server. Put the result into the `files` of a message. */
 	async upload(blob: Blob, name = (blob as File)?.name): Promise<Attachment> {
-		check(blob instanceof Blob, "upload() takes a File or a Blob.");
-		check(checkText(name, "The name"), "A Blob needs a name: upload(blob, name).");
-		const file = { name, type: blob.type || "application/octet-stream", size: blob.size };
-		const { put, get, headers } = await this.#online(async (session) => {
-			this.#uploadService ??= await findUploadService(session, this.user);
-			return requestSlot(session, this.#uploadService, file);
-		});
-		const request = {
-			method: "PUT",
-			body: blob,
-			headers: new Headers([...headers, ["content-type", file.type]]),
-		};
-		const response = await fetch(put, request).catch((cause) => {
-			throw new ChatError("unreachable", `Can't upload ${name} to ${new URL(put).origin}: ${cause}`, {
-				cause,
-			});
-		});
-		await response.body?.cancel();
-		if (response.ok) return { url: get, ...file };
-		const temporary = response.status >= 500;
-		throw new ChatError("refused", `The upload of ${name} got HTTP status ${response.status}.`, {
-			temporary,
-		});
+		return this.#uploads.store(blob, name, false);
 	}
 
 	/** Returns a function that removes the listener. */
@@ -219,6 +307,19 @@ export class ChatClient {
 		return type === this.#typeOf(chat);
 	}
 
+	async #setBlocked(user: string, isBlocked: boolean): Promise<void> {
+		const jid = checkAddress(user);
+		await this.#online(async (session) => {
+			await setBlocked(session, jid, isBlocked);
+			await this.#readBlocked(session);
+		});
+	}
+
+	async #readBlocked(session: Session): Promise<void> {
+		this.#blocked = await readBlocked(session);
+		this.#changed();
+	}
+
 	#checkStarted(): void {
 		if (this.#run) return;
 		const text = this.#error ? `The client is offline. ${this.#error.message}` : "Call connect() first.";
@@ -254,11 +355,12 @@ export class ChatClient {
 		this.#run = undefined;
 		this.#setSession(undefined);
 		for (const chat of this.#chats.values()) chat.failWaiting(cause);
+		this.#host.saved?.close();
 	}
 
 	/** Returns why it has stopped. */
-	async #stayConnected(run: Run, onConnected: () => void): Promise<ChatError> {
-		let [wasOnline, failures, refusals] = [false, 0, 0];
+	async #stayConnected(run: Run, retries: boolean, onConnected: () => void): Promise<ChatError> {
+		let [wasOnline, hasWarned, failures, refusals] = [false, false, 0, 0];
 		this.#changed();
 		while (this.#run === run) {
 			const session = new Session(
@@ -266,6 +368,7 @@ export class ChatClient {
 				(stanza) => this.#run === run && this.#receive(stanza),
 			);
 			run.session = session;
+			this.#host.saved?.takeOver();
 			try {
 				await session.logIn(() => this.#getToken());
 				refusals = 0;
@@ -285,11 +388,15 @@ export class ChatClient {
 			this.#error = error;
 			this.#setSession(undefined);
 			this.#failOversized(session, error);
-			if (error.code === "unauthorized" ? ++refusals === TOKENS_MAX : !wasOnline) {
+			const isRefused = error.code === "unauthorized";
+			if (isRefused ? ++refusals === TOKENS_MAX : !wasOnline && !(retries && error.temporary)) {
 				this.#stop(error);
 				if (wasOnline) this.#emit("error", error);
 				return error;
 			}
+			// Otherwise a wrong url would look like a slow server.
+			if (!wasOnline && !isRefused && !hasWarned) this.#emit("error", error);
+			hasWarned ||= !isRefused;
 			await this.#delay(run, failures++);
 		}
 		return new ChatError("offline", "The client was disconnected.");
@@ -315,7 +422,9 @@ export class ChatClient {
 			throw new ChatError("token", `The token function has failed: ${cause}`, { cause });
 		}
 		if (typeof token !== "string" || !token.trim())
-			throw new ChatError("token", "The token function must return a string that is not empty.");
+			throw new ChatError("token", "The token function must return a string that is not empty.", {
+				temporary: typeof token === "string",
+			});
 		// The server would refuse it, and the client would then give up.
 		if (/[\s<{]/.test(token.trim()))
 			throw new ChatError(
@@ -330,49 +439,26 @@ export class ChatClient {
 		this.#since ??= await readNewestStamp(session, this.user);
 		await enableCarbons(session);
 		session.send(xml("presence"));
-		this.#setList(await readInbox(session, this.user));
+		this.#list.set(await readInbox(session, this.user));
 
-		const all = [...this.#chats.values()];
-		const work = async () => {
-			for (let chat = all.pop(); chat; chat = all.pop()) {
-				try {
-					if (chat.type === "group") await chat.readGroup(session);
-					await chat.catchUp(session);
-				} catch (error) {
-					// One chat that is refused for good must not keep the user from all others.
-					if (!(error instanceof ChatError) || error.temporary || !session.isOpen) throw error;
-					this.#emit("error", error);
-				}
-			}
+		// One thing that is refused for good must not keep the user from all others.
+		const goOn = (error: unknown) => {
+			if (!(error instanceof ChatError) || error.temporary || !session.isOpen) throw error;
+			this.#emit("error", error);
 		};
-		await Promise.all(Array.from({ length: QUERIES_MAX }, work));
-	}
-
-	#setList(inbox: InboxRow[]): void {
-		const rows = new Map(
-			inbox.filter((row) => this.#isChat(row)).map((row) => [this.#chat(row.chat), row]),
+		const inTurn = inTurns(QUERIES_MAX);
+		const catchUp = async (chat: ChatState) => {
+			if (chat.type === "group") await chat.readGroup(session);
+			await chat.catchUp(session);
+		};
+		await Promise.all([
+			this.#readBlocked(session).catch(goOn),
+			...Array.from(this.#chats.values(), (chat) => inTurn(() => catchUp(chat)).catch(goOn)),
+		]);
+		const people = this.#list.chats.map((chat) =>
+			chat.type === "group" ? chat.members.slice(0, MEMBERS_FIRST).map(({ jid }) => jid) : chat.address,
 		);
-		for (const chat of this.#chats.values()) chat.setRow(rows.get(chat));
-		this.#listed = [...new Set([...this.#listed.filter((chat) => chat.hasWaiting), ...rows.keys()])];
-	}
-
-	/** An answer is dropped if something was counted meanwhile, since it may or may not include that. */
-	async #recount(): Promise<void> {
-		const recounting = { isDue: true };
-		this.#recounting = recounting;
-		try {
-			while (recounting.isDue) {
-				const inbox = await this.#online((session) => {
-					recounting.isDue = false;
-					return readInbox(session, this.user);
-				});
-				if (!recounting.isDue) this.#setList(inbox);
-			}
-		} catch (error) {
-			if ((error as ChatError).code !== "offline") this.#emit("error", error as ChatError);
-		}
-		this.#recounting = undefined;
-		this.#changed();
+		await this.#profiles.readFirst(session, [this.user, ...people.flat()]);
 	}
 
 	#goOnline(session: Session): void {
@@ -393,6 +479,8 @@ export class ChatClient {
 
 	#receive(stanza: Element): void {
 		if (stanza.name === "presence") this.#receivePresence(stanza);
+		else if (stanza.name === "iq")
+			this.#online((session) => this.#readBlocked(session)).catch(this.#host.report);
 		else if (this.#session) this.#receiveMessage(stanza);
 		else this.#held.push(stanza);
 	}
@@ -413,6 +501,9 @@ export class ChatClient {
 		const isOwn = (stanza.attrs.from ?? this.user) === this.user;
 		const copy = isOwn && (stanza.getChild("sent", CARBONS) ?? stanza.getChild("received", CARBONS));
 		const message = copy ? copy.getChild("forwarded", NS.forward)?.getChild("message") : stanza;
+		// The chat was muted, archived or the like.
+		const changed = isOwn && stanza.getChild("x", CONVERSATION)?.attrs.jid;
+		if (changed && this.#chats.has(changed)) this.#list.reread(this.#chat(changed));
 		if (!message) return;
 
 		const addresses = readAddresses(message, this.user);
@@ -435,8 +526,6 @@ export class ChatClient {
 
 	/** A group's own notices are about its members or its name. */
 	#refreshGroup(chat: ChatState): void {
-		this.#online((session) => chat.readGroup(session)).catch((error) => {
-			if (error.code !== "offline") this.#emit("error", error);
-		});
+		this.#online((session) => chat.readGroup(session)).catch(this.#host.report);
 	}
 }

@@ -11,6 +11,8 @@ export type ErrorCode =
 	| "token"
 	/** The server refused the token. */
 	| "unauthorized"
+	/** The option `storage` has failed. The message is sent anyway. */
+	| "storage"
 	/** The server lacks a plugin or a setting. */
 	| "unsupported"
 	/** The server or the recipient refused this request. */

@@ -7,6 +7,7 @@ import type { Attachment, Content, Entry, Header, Member } from "./types.js";
 
 export const NS = {
 	affiliations: "urn:xmpp:muclight:0#affiliations",
+	blocking: "urn:xmpp:blocking",
 	correction: "urn:xmpp:message-correct:0",
 	delay: "urn:xmpp:delay",
 	fallback: "urn:xmpp:fallback:0",
@@ -66,6 +67,20 @@ export const isFileUrl = (url: string): boolean => /^https?:\/\/[^ \t\r\n]*$/i.t
 export const isObject = (value: unknown): value is Record<string, unknown> =>
 	typeof value === "object" && value !== null && !Array.isArray(value);
 
+/** Null for all but a JSON object. */
+export function parseObject(json: string | null | undefined): Record<string, unknown> | null {
+	try {
+		const value = JSON.parse(json || "0");
+		return isObject(value) ? value : null;
+	} catch {
+		return null;
+	}
+}
+
+/** Of the text's UTF-8. */
+export const base64 = (text: string): string =>
+	btoa(Array.from(new TextEncoder().encode(text), (byte) => String.fromCharCode(byte)).join(""));
+
 /** Unlike crypto.randomUUID(), this also works in pages without HTTPS. */
 export function randomId(): string {
 	const bytes = crypto.getRandomValues(new Uint8Array(12));
@@ -92,16 +107,9 @@ function readFiles(message: Element): Attachment[] {
 	return message.getChildren("x", NS.link).flatMap((link) => readFile(link.getChildText("url", NS.link)));
 }
 
-function readData(message: Element): Content["data"] {
-	try {
-		const data = JSON.parse(
-			message.getChild("payload", NS.payload)?.getChildText("json", NS.json) ?? "0",
-		);
-		return isObject(data) ? data : null;
-	} catch {
-		return null; // Its fallback then stays in the text.
-	}
-}
+/** If it is no JSON object, its fallback stays in the text. */
+const readData = (message: Element): Content["data"] =>
+	parseObject(message.getChild("payload", NS.payload)?.getChildText("json", NS.json));
 
 /** The code points of the body that only stand in for one of the understood parts (XEP-0428). */
 function fallbackRanges(message: Element, understood: unknown[]): [number, number][] {

@@ -2,7 +2,7 @@
 
 import { ChatError } from "./errors.js";
 import { isFileUrl, isObject } from "./form.js";
-import type { Attachment, Content, Draft } from "./types.js";
+import type { Attachment, Content, Draft, GroupFields, ProfileChanges, PushDevice } from "./types.js";
 
 /** XML can't carry these, and the server would end the connection. */
 const FORBIDDEN = /[^\t\n\r -\ud7ff\ue000-\ufffd\u{10000}-\u{10ffff}]/u;
@@ -35,6 +35,10 @@ export function checkAddress(address: unknown): string {
 		`${JSON.stringify(address)} is not an address. Write it like "alice@example.org".`,
 	);
 	return address.toLowerCase().normalize("NFC");
+}
+
+export function checkCount(count: unknown): void {
+	check(typeof count === "number" && count >= 0, "The count must be a number of messages.");
 }
 
 function checkFile(file: NonNullable<Draft["files"]>[number]): Attachment {
@@ -85,4 +89,38 @@ export function checkContent(draft: Draft): Content {
 		encrypted: false,
 		deleted: false,
 	};
+}
+
+/** A field that is left out stays undefined, which means that it does not change. */
+export function checkGroupFields({ name, data }: GroupFields): GroupFields {
+	return {
+		name: name === undefined ? name : checkText(name, "The name"),
+		data: data === undefined ? data : checkData(data),
+	};
+}
+
+export function checkProfile(profile: ProfileChanges): ProfileChanges {
+	checkFields(profile, "A profile", ["name", "picture", "data"]);
+	const { picture } = profile;
+	const isUrl = typeof picture === "string" && isFileUrl(checkText(picture, "The picture") ?? "");
+	check(
+		!picture || isUrl || picture instanceof Blob,
+		"The picture must be a File, or an http or https url.",
+	);
+	const { name, data } = checkGroupFields(profile);
+	return { name: name && (name.trim() || null), picture, data };
+}
+
+export function checkDevice(device: PushDevice, domain: string): PushDevice {
+	checkFields(device, "A device", ["service", "node", "options", "shared"]);
+	const { service, node, options, shared = false } = device;
+	check(checkText(node, "The node"), "A device needs a node, which is your name for it.");
+	check(options === undefined || isObject(options), "The options must be an object.");
+	for (const [name, value] of Object.entries(options ?? {})) {
+		check(checkText(name, "An option's name"), "An option needs a name.");
+		checkText(value ?? 0, `The option ${name}`);
+	}
+	check(typeof shared === "boolean", "shared must be true or false.");
+	const copy = options && { ...options };
+	return { service: checkText(service, "The service") ?? `push.${domain}`, node, options: copy, shared };
 }

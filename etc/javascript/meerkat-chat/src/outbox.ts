@@ -22,6 +22,10 @@ export interface OwnItem extends Item {
 	entry: OwnEntry;
 	/** The app has chosen its id, so an earlier client may have sent it. */
 	mayBeRepeat?: boolean;
+	/** Grows with each entry, also from one client to the next. */
+	order?: number;
+	/** A time of the server from before the entry was first sent. */
+	sentAfter?: number;
 }
 
 interface Waiting {
@@ -41,13 +45,17 @@ export interface Owner {
 	/** Runs each time before an entry is sent. */
 	prepare(item: OwnItem): void;
 	accepted(item: OwnItem): void;
+	/** No later client has to send it. */
+	finished(item: OwnItem): void;
 	/** The next entry may be sent. */
 	flush(): void;
 	failed(item: OwnItem, error: ChatError): void;
 }
 
+let lastOrder = 0;
+
 export class Outbox {
-	readonly #waiting = new Map<string, Waiting>();
+	#waiting = new Map<string, Waiting>();
 	readonly #owner: Owner;
 
 	constructor(owner: Owner) {
@@ -73,6 +81,15 @@ export class Outbox {
 			settle = (error) => (error ? reject(error) : resolve());
 		});
 		this.#waiting.set(item.key, { item, done, settle });
+		if (item.order === undefined) {
+			item.order = Math.max(lastOrder + 1, Date.now() * 1000);
+		} else {
+			const sorted = [...this.#waiting].sort(
+				([, a], [, b]) => (a.item.order ?? 0) - (b.item.order ?? 0),
+			);
+			this.#waiting = new Map(sorted);
+		}
+		lastOrder = Math.max(lastOrder, item.order);
 		return done;
 	}
 
@@ -106,6 +123,13 @@ export class Outbox {
 
 	/** Returns whether the entry was waiting. */
 	settle(key: string, error?: ChatError): boolean {
+		const waiting = this.#waiting.get(key);
+		if (waiting) this.#owner.finished(waiting.item);
+		return this.giveUp(key, error);
+	}
+
+	/** Like settle(), but a later client may still send the entry. */
+	giveUp(key: string, error?: ChatError): boolean {
 		const waiting = this.#waiting.get(key);
 		if (!waiting) return false;
 		this.#waiting.delete(key);

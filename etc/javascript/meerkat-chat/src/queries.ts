@@ -1,31 +1,41 @@
-// What the client asks the server for: the inbox, archives, groups and upload slots.
+// What all requests share, and those for carbons, archives and read positions.
 
 import xml, { type Element } from "@xmpp/xml";
 import { ChatError } from "./errors.js";
-import {
-	domainOf,
-	type Item,
-	keyOf,
-	NS,
-	type Refusal,
-	readAddresses,
-	readItem,
-	readMembers,
-	readStamp,
-} from "./form.js";
+import { bare, type Item, keyOf, NS, type Refusal, readItem, readStamp } from "./form.js";
 import { type Query, type Reply, refusal, type Session } from "./session.js";
-import type { Header, Member } from "./types.js";
+import type { Header } from "./types.js";
 
-const DISCO = "http://jabber.org/protocol/disco";
+export const DISCO = "http://jabber.org/protocol/disco";
 const MAM = "urn:xmpp:mam:2";
 const RSM = "http://jabber.org/protocol/rsm";
-const UPLOAD = "urn:xmpp:http:upload:0";
 
-export const isNotFound = (error: unknown): boolean =>
-	error instanceof ChatError && error.reason === "item-not-found";
+/** The server works on ten queries of a session at once. */
+export const QUERIES_MAX = 8;
+
+export const hasReason = (error: unknown, reason: string): error is ChatError =>
+	error instanceof ChatError && error.reason === reason;
+
+export const isNotFound = (error: unknown): boolean => hasReason(error, "item-not-found");
+
+/** Returns a function that runs work in the order of its calls, and at most `max` at once. */
+export function inTurns(max: number): <T>(work: () => Promise<T>) => Promise<T> {
+	const waiting: (() => void)[] = [];
+	let running = 0;
+	return async (work) => {
+		if (running < max) running++;
+		else await new Promise<void>((start) => waiting.push(start));
+		try {
+			return await work();
+		} finally {
+			if (waiting.length > 0) waiting.shift()?.();
+			else running--;
+		}
+	};
+}
 
 /** For requests that a server answers if it runs the plugin. */
-async function ask(session: Session, plugin: string, query: Query): Promise<Reply> {
+export async function ask(session: Session, plugin: string, query: Query): Promise<Reply> {
 	try {
 		return await session.request(query);
 	} catch (cause) {
@@ -35,19 +45,28 @@ async function ask(session: Session, plugin: string, query: Query): Promise<Repl
 	}
 }
 
-const children = (
+export const children = (
 	values: Record<string, string | undefined>,
 	make: (name: string, value: string) => Element,
 ) => Object.entries(values).map(([name, value]) => value !== undefined && make(name, value));
 
-const paging = (values: Record<string, string | undefined>): Element =>
+export const submit = (type: string, fields: Record<string, string | undefined>): Element =>
+	xml(
+		"x",
+		{ xmlns: "jabber:x:data", type: "submit" },
+		children({ FORM_TYPE: type, ...fields }, (name, value) =>
+			xml("field", { var: name }, xml("value", {}, value)),
+		),
+	);
+
+export const paging = (values: Record<string, string | undefined>): Element =>
 	xml(
 		"set",
 		{ xmlns: RSM },
 		children(values, (name, value) => xml(name, {}, value)),
 	);
 
-function unwrap(result: Element): { message?: Element; stamp: number } {
+export function unwrap(result: Element): { message?: Element; stamp: number } {
 	const forwarded = result.getChild("forwarded", NS.forward);
 	return { message: forwarded?.getChild("message"), stamp: readStamp(forwarded?.getChild("delay")) ?? 0 };
 }
@@ -57,40 +76,14 @@ export async function enableCarbons(session: Session): Promise<void> {
 	await ask(session, "carbons", { what: "The request for copies", type: "set", payload });
 }
 
-export interface InboxRow extends Pick<Header, "chat" | "type"> {
-	unread: number;
-	stamp: number;
-	last: Item | null;
-}
-
-/** Newest first. */
-export async function readInbox(session: Session, user: string, max?: string): Promise<InboxRow[]> {
-	const payload = xml(
-		"inbox",
-		{ xmlns: "erlang-solutions.com:xmpp:inbox:0", queryid: "" },
-		paging({ max }),
-	);
-	const { results } = await ask(session, "inbox", { what: "The list of chats", type: "set", payload });
-	return results.flatMap((result) => {
-		const { message, stamp } = unwrap(result);
-		if (!message) return [];
-		const { chat, type } = readAddresses(message, user);
-		return {
-			chat,
-			type,
-			unread: Number(result.attrs.unread),
-			stamp,
-			last: readItem(message, user, { stamp }),
-		};
-	});
-}
-
 /** Times are in milliseconds, and both are included. An empty `before` asks for the last page. */
 export interface Range {
 	start?: number;
 	end?: number;
 	after?: string;
 	before?: string;
+	/** Only entries that have these. */
+	words?: string;
 	max: number;
 }
 
@@ -110,15 +103,16 @@ export async function readArchive(
 	session: Session,
 	user: string,
 	of: Pick<Header, "chat" | "type"> | null,
-	{ start, end, after, before, max }: Range,
+	{ start, end, after, before, words, max }: Range,
 ): Promise<Page> {
 	const time = (ms?: number) => (ms === undefined ? undefined : new Date(ms).toISOString());
 	const [to, peer] = of?.type === "group" ? [of.chat, undefined] : [undefined, of?.chat];
-	const fields = children(
-		{ FORM_TYPE: MAM, with: peer, start: time(start), end: time(end) },
-		(name, value) => xml("field", { var: name }, xml("value", {}, value)),
-	);
-	const form = xml("x", { xmlns: "jabber:x:data", type: "submit" }, fields);
+	const form = submit(MAM, {
+		with: peer,
+		start: time(start),
+		end: time(end),
+		"{urn:xmpp:fulltext:0}fulltext": words,
+	});
 	const payload = xml(
 		"query",
 		{ xmlns: MAM, queryid: "" },
@@ -149,71 +143,17 @@ export async function readArchive(
 	};
 }
 
-/** The server's time of the newest thing that the user has, or 0. */
-export async function readNewestStamp(session: Session, user: string): Promise<number> {
-	const [rows, page] = await Promise.all([
-		readInbox(session, user, "1"),
-		readArchive(session, user, null, { before: "", max: 1 }),
-	]);
-	return Math.max(rows[0]?.stamp ?? 0, page.lastStamp ?? 0);
-}
-
-/** Null if the user is not a member. */
-export async function readGroup(
-	session: Session,
-	to: string,
-): Promise<{ name: string | null; members: Member[] } | null> {
-	const payload = xml("query", { xmlns: "urn:xmpp:muclight:0#info" });
+/** The id that each person has last marked as read. Without the plugin markers, there are none. */
+export async function readMarks(session: Session, peer: string): Promise<[string, string][]> {
+	const payload = xml("query", { xmlns: "esl:xmpp:smart-markers:0", peer });
 	try {
-		const { answer } = await session.request({ what: `The group ${to}`, type: "get", to, payload });
-		const info = answer.getChild("query");
-		const name = info?.getChild("configuration")?.getChildText("roomname") ?? null;
-		return { name, members: readMembers(info?.getChild("occupants")) };
+		const { answer } = await session.request({ what: "The read positions", type: "get", payload });
+		return (answer.getChild("query")?.getChildren("marker") ?? []).flatMap(
+			({ attrs: { type, from, id } }) =>
+				type === "displayed" && from && id ? [[bare(from), id] as [string, string]] : [],
+		);
 	} catch (error) {
-		if (isNotFound(error)) return null;
+		if (error instanceof ChatError && !error.temporary && session.isOpen) return [];
 		throw error;
 	}
-}
-
-export async function findUploadService(session: Session, user: string): Promise<string> {
-	const discover = async (to: string | undefined, kind: string, child: string) => {
-		const payload = xml("query", { xmlns: `${DISCO}#${kind}` });
-		const { answer } = await ask(session, "disco", {
-			what: "The list of services",
-			type: "get",
-			to,
-			payload,
-		});
-		return answer.getChild("query")?.getChildren(child) ?? [];
-	};
-	const services = await discover(domainOf(user), "items", "item");
-	try {
-		// All at once, so that a gateway which is down delays nothing.
-		return await Promise.any(
-			services.map(async ({ attrs: { jid } }) => {
-				const features = await discover(jid, "info", "feature");
-				return jid && features.some(({ attrs }) => attrs.var === UPLOAD) ? jid : Promise.reject();
-			}),
-		);
-	} catch (all) {
-		const temporary = (all as AggregateError).errors.find((error) => error?.temporary);
-		throw temporary ?? new ChatError("unsupported", "The server needs the plugin upload.");
-	}
-}
-
-export async function requestSlot(
-	session: Session,
-	to: string,
-	file: { name: string; type: string; size: number },
-): Promise<{ put: string; get: string; headers: [string, string][] }> {
-	const attrs = { xmlns: UPLOAD, filename: file.name, size: String(file.size), "content-type": file.type };
-	const what = `The upload of ${file.name}`;
-	const { answer } = await session.request({ what, type: "get", to, payload: xml("request", attrs) });
-	const [put, get] = ["put", "get"].map((name) => answer.getChild("slot", UPLOAD)?.getChild(name));
-	if (!put?.attrs.url || !get?.attrs.url) throw new ChatError("refused", `${what} got no URL from ${to}.`);
-	return {
-		put: put.attrs.url,
-		get: get.attrs.url,
-		headers: put.getChildren("header").map((header) => [header.attrs.name ?? "", header.text()]),
-	};
 }

@@ -8,7 +8,7 @@ import Socket from "@xmpp/websocket/lib/Socket.js";
 import xml, { type Element } from "@xmpp/xml";
 import NodeWebSocket from "ws";
 import { ChatError } from "./errors.js";
-import { bare, domainOf, randomId } from "./form.js";
+import { bare, base64, domainOf, NS, randomId } from "./form.js";
 
 const SASL = "urn:ietf:params:xml:ns:xmpp-sasl";
 const SM = "urn:xmpp:sm:3";
@@ -219,8 +219,7 @@ export class Session {
 			const advice = "Use wss://, and check that the host type has jwt in its setting auth.";
 			throw new ChatError("unsupported", `${url} accepts no tokens. ${advice}`);
 		}
-		const bytes = new TextEncoder().encode(`\0${user.split("@")[0]}\0${token}`);
-		const encoded = btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(""));
+		const encoded = base64(`\0${user.split("@")[0]}\0${token}`);
 		const auth = xml("auth", { xmlns: SASL, mechanism: "PLAIN" }, encoded);
 		const answer = await this.#step(() => this.#stream.send(auth));
 		if (answer.is("success", SASL)) return;
@@ -276,7 +275,10 @@ export class Session {
 		if (element.is("error", STREAMS)) {
 			const { reason, text } = describe(element);
 			this.end(
-				new ChatError("unreachable", `The server has ended the connection: ${text}`, { reason }),
+				new ChatError("unreachable", `The server has ended the connection: ${text}`, {
+					reason,
+					temporary: reason !== "host-unknown",
+				}),
 			);
 		} else if (element.is("r", SM)) {
 			this.#write(xml("a", { xmlns: SM, h: String(this.#received) }));
@@ -310,6 +312,7 @@ export class Session {
 	}
 
 	#receiveIq(iq: Element): void {
+		const { user } = this.#settings;
 		const { type, id, from } = iq.attrs;
 		if (type === "result" || type === "error") {
 			const request = this.#requestOf(iq, id);
@@ -318,6 +321,9 @@ export class Session {
 			);
 		} else if (iq.getChild("ping", "urn:xmpp:ping")) {
 			this.send(xml("iq", { type: "result", to: from, id }));
+		} else if (iq.getChildElements()[0]?.getNS() === NS.blocking && (from ?? user) === user) {
+			this.send(xml("iq", { type: "result", to: from, id }));
+			this.#onStanza(iq);
 		} else {
 			const condition = xml("service-unavailable", { xmlns: "urn:ietf:params:xml:ns:xmpp-stanzas" });
 			this.send(

@@ -5,7 +5,7 @@
 // never continues from a live entry, because the user's own messages come without a cursor.
 
 import type { ChatError } from "./errors.js";
-import type { Item, Refusal } from "./form.js";
+import { type Item, keyOf, type Refusal } from "./form.js";
 import { isNotFound, type Page, type Range } from "./queries.js";
 
 const PAGE = 50;
@@ -58,6 +58,21 @@ export class Timeline {
 		return (!!recent && !this.isRefused(recent)) || this.#hasArchived(key);
 	}
 
+	/** Whether all entries from that time of the server on are loaded. */
+	reaches(stamp: number): boolean {
+		return !this.hasOlder || (this.#archived.find((item) => item.stamp)?.stamp ?? Infinity) < stamp;
+	}
+
+	/** The message with that key, or the one that the edit with that key belongs to, if it is loaded. */
+	originalOf(key: string): Item | undefined {
+		for (const item of this.items.reverse()) {
+			if (item.key !== key) continue;
+			if (item.entry.kind !== "edit") return item;
+			key = keyOf(item.entry.from, item.entry.target);
+		}
+		return undefined;
+	}
+
 	isRefused({ key, entry: { cursor } }: Item): boolean {
 		const refusal = this.#refusals.get(key);
 		return !!refusal && !!cursor && isBefore(cursor, refusal.cursor);
@@ -89,10 +104,10 @@ export class Timeline {
 		this.#archived = this.#archived.filter((item) => item.key !== key);
 	}
 
-	async loadOlderPage(read: Read, since: number): Promise<void> {
+	async loadOlderPage(read: Read, since: number, max = PAGE): Promise<void> {
 		try {
 			const before = this.#oldest ?? "";
-			const page = await read({ before, end: before ? undefined : since, max: PAGE });
+			const page = await read({ before, end: before ? undefined : since, max });
 			this.#noteRefusals(page);
 			for (const item of page.items) if (!this.isRefused(item)) this.#recent.delete(item.key);
 			this.#archived.unshift(...page.items);

@@ -13,6 +13,19 @@ export interface Options {
 	groupDomain?: string;
 	/** Milliseconds after which a silent connection or a request is given up. The default is 45,000. */
 	timeout?: number;
+	/** Keeps unsent messages across a reload, such as `localStorage`. */
+	storage?: OutboxStorage;
+	/** The REST API, by which an owner deletes others' messages. The default is `/api/v1` at the host of `url`. */
+	apiUrl?: string;
+}
+
+/** The part of a browser's `Storage` that the library uses. */
+export interface OutboxStorage {
+	readonly length: number;
+	key(index: number): string | null;
+	getItem(key: string): string | null;
+	setItem(key: string, value: string): void;
+	removeItem(key: string): void;
 }
 
 export type Status = "offline" | "connecting" | "online";
@@ -78,6 +91,61 @@ export interface Member {
 	role: "owner" | "member" | "none";
 }
 
+/** What everybody can read of a person. */
+export interface Profile {
+	readonly name: string | null;
+	/** An http, https or data URL. */
+	readonly picture: string | null;
+}
+
+export interface OwnProfile extends Profile {
+	/** Your app's own JSON object. Only the user and your backend can read it. */
+	readonly data: Record<string, unknown> | null;
+}
+
+export interface ProfileChanges extends Partial<Omit<OwnProfile, "picture">> {
+	/** A file, which the server then keeps for good, or a URL. */
+	picture?: Blob | string | null;
+}
+
+export interface GroupFields {
+	name?: string | null;
+	/** Your app's own JSON object. */
+	data?: Record<string, unknown> | null;
+}
+
+export interface PushDevice {
+	/** The address of the push service. The default is `push.DOMAIN`. */
+	service?: string;
+	/** Your name for the device. A registration replaces the user's earlier one of that name. */
+	node: string;
+	/** What the service needs, such as `{ service: "fcm", device_id: token }`. */
+	options?: Record<string, string>;
+	/** Other accounts keep their registrations of this `device_id`. */
+	shared?: boolean;
+}
+
+export interface Report {
+	/** The default is `spam`. */
+	reason?: "spam" | "abuse";
+	text?: string | null;
+}
+
+/** A message that a search has found. If it was edited, `time` is that of the edit. */
+export type SearchResult = Pick<
+	Message,
+	"chat" | "type" | "from" | "client_id" | "time" | "text" | "files" | "data" | "edited"
+>;
+
+export interface Search {
+	/** Newest first. */
+	readonly results: readonly SearchResult[];
+	/** Whether `loadMore()` may find more. */
+	readonly hasMore: boolean;
+	/** Adds `count` results (30), or the rest. */
+	loadMore(count?: number): Promise<void>;
+}
+
 /** One event of a chat, as the REST API and webhooks have it. */
 export type Entry =
 	| (Header & Content & { kind: "message" })
@@ -104,17 +172,26 @@ export interface Message extends Header, Content {
 export interface Chat {
 	readonly address: string;
 	readonly type: "direct" | "group";
-	/** A group's name, or null. */
+	/** The name of the group or of the other user, or null. */
 	readonly name: string | null;
+	/** The other user's picture, or null. */
+	readonly picture: string | null;
+	/** Your app's own data about a group, or null. */
+	readonly data: Record<string, unknown> | null;
 	/** A group's members. It is empty if the user is not one of them. */
-	readonly members: readonly Member[];
+	readonly members: readonly (Member & Profile)[];
+	/** Until when it causes no push notifications, in ISO 8601, or null. */
+	readonly mutedUntil: string | null;
+	readonly archived: boolean;
+	/** By address, the `id` of the last message that each person has marked as read. It needs `load()`. */
+	readonly readPositions: Readonly<Record<string, string>>;
 	readonly unread: number;
 	readonly last: Message | null;
 	/** The loaded messages and all later ones, oldest first. */
 	readonly messages: readonly Message[];
 	/** Whether `loadOlder()` may find more. */
 	readonly hasOlder: boolean;
-	/** Whether the other user is online. The server tells that only of contacts. */
+	/** Whether the other user is online. The server tells that of contacts, and may of fellow members. */
 	readonly online: boolean;
 	/** The users who are typing. */
 	readonly typists: readonly string[];
@@ -127,12 +204,30 @@ export interface Chat {
 	send(draft: string | Draft): Promise<Message>;
 	/** Changes the given fields of one of the user's messages. */
 	edit(message: string | Message, changes: string | Omit<Draft, "client_id">): Promise<void>;
-	/** Deletes one of the user's messages for everybody, or discards a failed one. */
+	/** Deletes a message for everybody, or discards a failed one. Only a group's owner can delete others'. */
 	delete(message: string | Message): Promise<void>;
 	/** Sets all of the user's reactions to a message. An empty list removes them. */
 	react(message: string | Message, reactions: string[]): Promise<void>;
-	/** Marks everything as read. It sends nothing if there is nothing new. */
-	markRead(): Promise<void>;
+	/** Marks everything as read, or all up to that message. It sends nothing if there is nothing new. */
+	markRead(message?: string | Message): Promise<void>;
 	/** Tells the others that the user is typing. Call it at each key press. */
 	typing(): void;
+	/** Stops push notifications for so many seconds, by default for good. 0 ends that. */
+	mute(seconds?: number): Promise<void>;
+	/** Sets `archived`, by default to true. A new message sets it to false. */
+	archive(isArchived?: boolean): Promise<void>;
+	/** Reports somebody else's message to the site's operators. It blocks nobody. */
+	report(message: string | Message, report?: Report): Promise<void>;
+	/** Finds the first `count` (30) messages of this chat that have all the words. */
+	search(words: string, count?: number): Promise<Search>;
+	/** Loads history back to a result. Returns its message, or null if that is deleted by now. */
+	jumpTo(result: SearchResult): Promise<Message | null>;
+
+	/** Changes the given fields of a group. */
+	update(fields: GroupFields): Promise<void>;
+	/** Adds a member to a group. Somebody who is in it keeps her role. */
+	add(user: string): Promise<void>;
+	setRole(user: string, role: "owner" | "member"): Promise<void>;
+	remove(user: string): Promise<void>;
+	leave(): Promise<void>;
 }
