@@ -1,18 +1,13 @@
 // The marketplace's page. It draws what the client has whenever that reports a change.
 
+import { h, patch } from "./dom.js";
 import { ChatClient } from "./meerkat-chat.js";
 
 const $ = (id) => document.getElementById(id);
 const me = new URLSearchParams(location.search).get("user") ?? "alice";
-const nameOf = (address) => address[0].toUpperCase() + address.slice(1).split("@")[0];
-
-/** Strings become text nodes, so nothing that a user writes is ever read as HTML. */
-function h(tag, properties, ...children) {
-	const element = Object.assign(document.createElement(tag), properties);
-	element.append(...children.flat(2).filter(Boolean));
-	return element;
-}
-const button = (label, onclick, className = "") => h("button", { type: "button", onclick, className }, label);
+const button = (label, onclick, className = "") =>
+	h("button", { type: "button", key: typeof label === "string" && label, onclick, className }, label);
+const euros = (amount) => `€${amount.toFixed(Number.isInteger(amount) ? 0 : 2)}`;
 
 async function backend(path, method = "GET") {
 	const response = await fetch(`/api/${path}?${new URLSearchParams({ user: me })}`, { method });
@@ -27,28 +22,47 @@ addEventListener("error", ({ error }) => show(error));
 addEventListener("click", () => show(null), true);
 
 const { user, url, users, listings } = await backend("market");
-const client = new ChatClient({ user, url, token: async () => (await backend("token")).token });
+const token = async () => (await backend("token")).token;
+const client = new ChatClient({ user, url, token, storage: localStorage });
 const uploads = new URL(url.replace(/^ws/, "http")).origin;
+const nameOf = (address) => client.profile(address).name ?? address.split("@")[0];
+const draftKey = () => `draft ${user} ${chat.address}`;
 let chat;
 
-async function open(address) {
-	chat = client.chat(address);
+/** The URL names the open chat, so that it stays open at a reload, and a phone's back button closes it. */
+async function follow() {
+	chat = location.hash ? client.chat(decodeURIComponent(location.hash.slice(1))) : undefined;
 	draw();
+	if (!chat) return;
+	$("text").value = sessionStorage.getItem(draftKey()) ?? "";
 	$("text").focus();
 	await chat.load();
+}
+
+function open(address) {
+	if (address !== chat?.address) history.pushState(null, "", `#${encodeURIComponent(address ?? "")}`);
+	return follow();
 }
 
 const partnerOf = (deal) => deal.members.find(({ jid }) => jid !== user)?.jid;
 
 function summary({ deleted, text, data, files }) {
 	if (deleted) return "This message was deleted.";
-	return text ?? (typeof data?.offer === "number" ? `Offer: €${data.offer}` : (files[0]?.name ?? "…"));
+	return (
+		text ?? (typeof data?.offer === "number" ? `Offer: ${euros(data.offer)}` : (files[0]?.name ?? "…"))
+	);
 }
 
 function drawListing({ id, picture, title, price, seller }) {
 	const ask = async () => open((await backend(`deals/${id}`, "POST")).chat);
-	const about = h("span", {}, h("b", {}, title), h("small", {}, `€${price} · ${nameOf(seller)}`));
-	return h("li", {}, h("i", { ariaHidden: true }, picture), about, seller !== me && button("Ask", ask));
+	const about = h("span", {}, h("b", {}, title), h("small", {}, `${euros(price)} · ${nameOf(seller)}`));
+	return h(
+		"li",
+		{ key: id },
+		h("i", { ariaHidden: true }, picture),
+		about,
+		seller !== user && button("Ask", ask),
+	);
 }
 
 function drawDeal(deal) {
@@ -62,7 +76,7 @@ function drawDeal(deal) {
 	const unread = deal.unread > 0 && h("mark", {}, `${deal.unread}`);
 	return h(
 		"li",
-		{},
+		{ key: deal.address },
 		button([about, unread], () => open(deal.address), deal === chat ? "current" : ""),
 	);
 }
@@ -77,10 +91,16 @@ function drawFile({ url, name, type }) {
 	);
 }
 
+const isAcceptance = (message) => message.client_id === `accept-${message.reply_to}` && !message.error;
+
 function drawMessage(message) {
 	const { id, from, text, data, files, status, deleted, reactions } = message;
 	const [isMine, isOffer, likes] = [from === user, typeof data?.offer === "number", reactions["👍"] ?? []];
 	const quoted = chat.messages.find((other) => other.id === message.reply_to);
+	const isAccepted =
+		isOffer &&
+		chat.messages.some((other) => other.reply_to === id && other.from !== from && isAcceptance(other));
+	const isBinding = isAccepted || isAcceptance(message);
 	const time = new Date(message.time).toLocaleTimeString([], { timeStyle: "short" });
 	const state = message.error?.message ?? (message.read_by.length > 0 ? "read" : status);
 	const edit = () => {
@@ -88,21 +108,24 @@ function drawMessage(message) {
 		return changed && chat.edit(message, changed);
 	};
 	const like = () => chat.react(message, likes.includes(user) ? [] : ["👍"]);
+	// With the same client_id, a second click or tab makes no second message.
+	const accept = () => chat.send({ text: "It's a deal!", reply_to: id, client_id: `accept-${id}` });
 	const actions = [
-		!isMine && isOffer && button("Accept", () => chat.send({ text: "It's a deal!", reply_to: id })),
+		!isMine && isOffer && !isAccepted && button("Accept", accept),
 		!isMine && button("Like", like),
-		isMine && text && status !== "failed" && button("Edit", edit),
-		isMine && button("Delete", () => chat.delete(message)),
+		isMine && text && status !== "failed" && !isBinding && button("Edit", edit),
+		isMine && !isBinding && button("Delete", () => chat.delete(message)),
 	];
 	const notes = [
 		time,
 		message.edited && "edited",
+		isAccepted && "accepted",
 		isMine && state,
 		likes.length > 0 && `👍 ${likes.length}`,
 	];
 	return h(
 		"li",
-		{ className: `${isMine ? "mine" : "theirs"} ${status}` },
+		{ key: `${from} ${message.client_id}`, className: `${isMine ? "mine" : "theirs"} ${status}` },
 		quoted && h("blockquote", {}, summary(quoted)),
 		files.map(drawFile),
 		(text || files.length === 0) && h("p", { className: isOffer ? "offer" : "" }, summary(message)),
@@ -110,18 +133,32 @@ function drawMessage(message) {
 	);
 }
 
+function drawUsers() {
+	const tab = (other) => {
+		const [name] = other.split("@");
+		return h("a", { key: name, href: `?user=${name}`, target: name }, nameOf(other));
+	};
+	const tabs = users.filter((other) => other !== user).map(tab);
+	return h("span", {}, "You are ", h("b", {}, nameOf(user)), ". Open a tab as", tabs);
+}
+
 function draw() {
-	document.title = `${client.unread > 0 ? `(${client.unread}) ` : ""}${nameOf(me)} · Marketplace`;
+	document.title = `${client.unread > 0 ? `(${client.unread}) ` : ""}${nameOf(user)} · Marketplace`;
+	// What has kept the client from connecting is over.
+	if (client.status === "online" && $("status").className !== "online") show(null);
 	$("status").textContent = $("status").className = client.status;
-	$("chats").replaceChildren(...client.chats.map(drawDeal));
+	patch($("users"), [drawUsers()]);
+	patch($("listings"), listings.map(drawListing));
+	patch($("chats"), client.chats.map(drawDeal));
+	[$("welcome").hidden, $("chat").hidden] = [!!chat, !chat];
 	if (!chat) return;
 
 	const partner = partnerOf(chat);
 	const presence = partner && `${nameOf(partner)} is ${client.isOnline(partner) ? "online" : "away"}`;
-	[$("welcome").hidden, $("chat").hidden] = [true, false];
 	$("older").hidden = !chat.hasOlder;
+	$("elsewhere").textContent = client.unread - chat.unread || "";
 	$("title").replaceChildren(chat.name ?? "Chat", h("small", {}, presence));
-	$("messages").replaceChildren(...chat.messages.map(drawMessage));
+	patch($("messages"), chat.messages.map(drawMessage));
 	$("typing").textContent = chat.typists.map((typist) => `${nameOf(typist)} is typing…`).join(" ");
 	if (!document.hidden && client.status === "online") chat.markRead();
 }
@@ -130,12 +167,21 @@ $("composer").onsubmit = (event) => {
 	event.preventDefault();
 	chat.send($("text").value);
 	$("text").value = "";
+	sessionStorage.removeItem(draftKey());
 };
-$("text").oninput = () => chat.typing();
+$("text").oninput = () => {
+	sessionStorage.setItem(draftKey(), $("text").value);
+	chat.typing();
+};
+$("back").onclick = () => open();
 $("older").onclick = () => chat.loadOlder();
 $("offer").onclick = () => {
-	const offer = Number(prompt("Your offer in euros"));
+	const answer = prompt("Your offer in euros");
+	if (!answer) return;
+	// "1.200" is refused, since it means different amounts in different countries.
+	const offer = Number(/^[\s€]*(\d{1,9}([.,]\d\d?)?)[\s€]*$/.exec(answer)?.[1].replace(",", "."));
 	if (offer > 0) chat.send({ data: { offer } });
+	else show(new Error(`"${answer}" is not an amount. Write it like 120 or 120,50.`));
 };
 $("attach").onclick = () => $("file").click();
 $("file").onchange = async ({ target }) => {
@@ -144,12 +190,8 @@ $("file").onchange = async ({ target }) => {
 	await to.send({ files: [await client.upload(file)] });
 };
 
-const others = users.filter((other) => other !== me);
-const tabs = others.map((other) => h("a", { href: `?user=${other}`, target: other }, nameOf(other)));
-$("users").append("You are ", h("b", {}, nameOf(me)), ". Open a tab as", ...tabs);
-$("listings").append(...listings.map(drawListing));
-
+addEventListener("popstate", follow);
 document.addEventListener("visibilitychange", draw);
 client.on("change", draw);
 client.on("error", show);
-await client.connect();
+await Promise.all([client.connect(), follow()]);

@@ -1,12 +1,13 @@
 // The marketplace's backend. It makes accounts and one group for each deal, and signs login tokens.
 // No message passes through it.
 
-import { createHmac, randomUUID } from "node:crypto";
+import { createHmac } from "node:crypto";
 import { readFile } from "node:fs/promises";
 import { createServer } from "node:http";
 
 const { PORT, MEERKAT_URL, MEERKAT_DOMAIN, MEERKAT_API_TOKEN, MEERKAT_LOGIN_SECRET } = process.env;
-const USERS = ["alice", "bob", "carol"];
+const NAMES = { alice: "Alice", bob: "Bob", carol: "Carol" };
+const USERS = Object.keys(NAMES);
 const LISTINGS = [
 	{ id: "bike", picture: "🚲", title: "City bike", price: 140, seller: "bob" },
 	{ id: "guitar", picture: "🎸", title: "Electric guitar", price: 220, seller: "carol" },
@@ -15,12 +16,13 @@ const LISTINGS = [
 const FILES = {
 	"/": ["index.html", "text/html"],
 	"/app.js": ["app.js", "text/javascript"],
+	"/dom.js": ["dom.js", "text/javascript"],
 	"/style.css": ["style.css", "text/css"],
 	"/meerkat-chat.js": [import.meta.resolve("meerkat-chat/browser"), "text/javascript"],
 };
 const address = (name) => `${name}@${MEERKAT_DOMAIN}`;
 
-/** Calls the REST API. It is no error here if the account, the group or the member exists already. */
+/** Calls the REST API. It is no error here if the group or the member exists already. */
 async function meerkat(method, path, body) {
 	const headers = { authorization: `Bearer ${MEERKAT_API_TOKEN}`, "content-type": "application/json" };
 	const response = await fetch(`${MEERKAT_URL}/api/v1/${path}`, {
@@ -58,14 +60,15 @@ async function answer(method, { pathname, searchParams }) {
 	const name = USERS.find((user) => user === searchParams.get("user"));
 	const listing = LISTINGS.find(({ id, seller }) => pathname === `/api/deals/${id}` && seller !== name);
 	const url = `${MEERKAT_URL.replace(/^http/, "ws")}/xmpp-websocket`;
+	const listings = LISTINGS.map((one) => ({ ...one, seller: address(one.seller) }));
 	if (!name) return;
-	if (pathname === "/api/market") return { user: address(name), url, users: USERS, listings: LISTINGS };
+	if (pathname === "/api/market") return { user: address(name), url, users: USERS.map(address), listings };
 	if (pathname === "/api/token") return { token: sign(name) };
 	if (method === "POST" && listing) return { chat: await openDeal(listing, name) };
 }
 
-// Nobody keeps these passwords, since users log in by token.
-for (const name of USERS) await meerkat("POST", "accounts", { jid: address(name), password: randomUUID() });
+// This creates or updates an account and its profile. It needs no password, since users log in by token.
+for (const name of USERS) await meerkat("PUT", `accounts/${address(name)}`, { name: NAMES[name] });
 
 createServer(async (request, response) => {
 	const send = (status, type, body) =>

@@ -20,22 +20,20 @@ host_types:
       api-token:
       carbons:
       disco:
-      # Otherwise a user could create a deal's group before the backend does.
-      firewall:
-        rules:
-          new-groups: { payload: "urn:xmpp:muclight:0#create", action: bounce, error: not-allowed }
       http-api:
       inbox:
       mam:
       message:
-      # Groups have no owners, so only the backend adds members.
-      muc-light: { equal_occupants: yes }
+      # Only the backend creates groups and adds members, and no user can remove another.
+      muc-light: { self_service: no, equal_occupants: yes }
       offline:
       presence:
       roster:
       sm:
       stanza-id:
       upload: { url: "${MEERKAT_URL}" }
+      # Only the backend gives names, so that nobody passes for somebody else.
+      vcard: { name_change: no }
       websocket:
 
 domains:

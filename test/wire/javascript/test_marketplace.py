@@ -12,6 +12,7 @@ import select
 import shutil
 import signal
 import subprocess
+import types
 
 import pytest
 
@@ -47,6 +48,7 @@ fetch("/api/token?user=bob").then((response) => response.json()).then(({ token }
 class User(Visitor):
     def enter(self, home, name):
         self.emulate(1000, 680)
+        self.open("about:blank")
         self.open(f"{home}?user={name}")
         self.has_status("online")
 
@@ -57,10 +59,32 @@ class User(Visitor):
         self.act("#text", "value", text + ENTER)
 
     def click(self, label, near, answer=None):
-        """The page is drawn anew at each change, so this finds and clicks the button in one step."""
+        """The page can change at any moment, so this finds and clicks the button in one step."""
         self.run("window.prompt = () => arguments[0]", answer)
         self.until("""[...document.querySelectorAll('button')].some((b) => b.textContent.includes(%r) &&
             b.closest('li, form').textContent.includes(%r) && !b.click())""" % (label, near))
+
+    def mouse(self, *actions):
+        self.call("POST", self.session + "/actions", {"actions": [
+            {"type": "pointer", "id": "mouse", "actions": actions}]})
+
+    def press_down(self, selector):
+        x, y = self.run("""const { x, y } = document.querySelector(arguments[0]).getBoundingClientRect();
+            return [Math.round(x) + 5, Math.round(y) + 5]""", selector)
+        self.mouse({"type": "pointerMove", "x": x, "y": y}, {"type": "pointerDown", "button": 0})
+
+    def release(self):
+        self.mouse({"type": "pointerUp", "button": 0})
+
+    def can_tap(self, selector):
+        """Whether it is on the screen without scrolling, and nothing covers it."""
+        return self.run("""const element = document.querySelector(arguments[0]);
+            const { x, y, width, height } = element?.getBoundingClientRect() ?? {};
+            return !!width && element.contains(document.elementFromPoint(x + width / 2, y + height / 2))""",
+                        selector)
+
+    def draft(self):
+        return self.run("return document.getElementById('text').value")
 
     def sees(self, *texts):
         self.until("(window.seen = JSON.stringify([...document.querySelectorAll('#messages li > p')]"
@@ -181,6 +205,126 @@ def market(server):
                      MEERKAT_URL="http://127.0.0.1:%d" % network.listener.getsockname()[1],
                      MEERKAT_API_TOKEN=made[0]["token"], MEERKAT_LOGIN_SECRET=javascript.SECRET) as home:
             yield home, network
+
+
+@pytest.fixture
+def deal(users, make_server):
+    """Alice has asked Bob about the bike, and both have that chat open."""
+    s = make_server(javascript.SETTINGS, start=False)
+    javascript.add_web(s)
+    s.config["host_types"]["people"]["plugins"]["chat"] = {}
+    with market(s.start()) as (home, network):
+        meet(home, *users)
+        yield types.SimpleNamespace(home=home, network=network, server=s, stored=lambda: [
+            m["text"] for m in s.ctl_json("chat", "history", "bob@" + s.domain,
+                                          "bike.alice@muclight." + s.domain, "--order", "oldest")
+            if m["kind"] == "message"])
+        for user in users:
+            user.open("about:blank")
+
+
+def test_an_unsent_message_outlasts_a_reload_and_two_tabs_send_it_once(users, deal):
+    alice, bob = users
+    deal.network.down()
+    alice.has_status("connecting")
+    alice.say("Unsent")
+    alice.says("sending")
+    alice.reload()
+    alice.says("Unsent")
+    alice.window()
+    alice.open(deal.home + "?user=alice")
+    alice.has_status("connecting")
+    deal.network.up()
+    story = ["Is the bike still for sale?", "Unsent"]
+    bob.sees(*story)
+    alice.click("City bike", "Unsent")
+    alice.say("From the other tab")
+    bob.sees(*story, "From the other tab")
+    assert deal.stored() == [*story, "From the other tab"]
+    alice.call("DELETE", alice.session + "/window")
+    alice.window(0)
+    alice.sees(*story, "From the other tab")
+    assert alice.texts("#problem") == [""]
+
+
+def test_a_draft_stays_in_its_chat(users, deal):
+    alice, _ = users
+    alice.act("#text", "value", "Only for Bob")
+    alice.click("Ask", "Electric guitar")
+    alice.says("Carol is away")
+    assert alice.draft() == ""
+    alice.click("City bike", "still for sale")
+    assert alice.draft() == "Only for Bob"
+    alice.reload()
+    alice.sees("Is the bike still for sale?")
+    assert alice.draft() == "Only for Bob"
+
+
+def test_an_offer_may_have_a_comma_and_a_wrong_one_is_explained(users, deal):
+    alice, bob = users
+    alice.click("Make an offer", "", answer="120,50")
+    bob.sees("Is the bike still for sale?", "Offer: €120.50")
+    for wrong in "1.200", "-5", "0", "cheap", "1e3":
+        alice.click("Make an offer", "", answer=wrong)
+        alice.says(f'"{wrong}" is not an amount')
+    alice.click("Make an offer", "", answer=" € 99.9 ")
+    bob.sees("Is the bike still for sale?", "Offer: €120.50", "Offer: €99.90")
+
+
+def test_an_offer_is_accepted_only_once(users, deal):
+    alice, bob = users
+    alice.click("Make an offer", "", answer="120")
+    bob.until("""[...document.querySelectorAll('button')].some((b) => b.textContent == 'Accept' &&
+        [b.click(), b.click()])""")
+    bob.say("See you")
+    alice.says("See you")
+    assert deal.stored() == ["Is the bike still for sale?", None, "It's a deal!", "See you"]
+    bob.reload()
+    bob.says("accepted")
+    assert bob.texts("#messages button") == ["Like", "Like", "Edit", "Delete"]
+
+
+def test_a_click_is_not_lost_when_the_other_one_types_or_writes(users, deal):
+    alice, bob = users
+    bob.press_down("#messages button")
+    alice.act("#text", "value", "And")
+    bob.says("Alice is typing")
+    bob.release()
+    alice.says("👍 1")
+    alice.click("Ask", "Electric guitar")
+    alice.says("Carol is away")
+    bob.say("Yes")
+    alice.until("document.querySelector('#chats li:first-child mark')")
+    alice.press_down("#chats li:first-child button")
+    bob.say("Come and see")
+    alice.says("Come and see")
+    alice.release()
+    alice.sees("Is the bike still for sale?", "Yes", "Come and see")
+
+
+def test_names_come_from_profiles_and_stay_text(users, deal):
+    alice, _ = users
+    deal.server.ctl("account", "put", "bob@" + deal.server.domain, "--name", "<b>Robert</b>")
+    alice.reload()
+    for text in "<b>Robert</b> is online", "City bike · <b>Robert</b>", "€140 · <b>Robert</b>":
+        alice.says(text)
+
+
+def test_a_phone_shows_the_chats_or_one_of_them(users, deal):
+    alice, bob = users
+    bob.open("about:blank")
+    bob.emulate(375, 667)
+    bob.open(deal.home + "?user=bob")
+    bob.says("City bike · Alice")
+    assert bob.can_tap("#chats button")
+    bob.act("#chats button", "click")
+    bob.sees("Is the bike still for sale?")
+    assert all(bob.can_tap(part) for part in ("#messages li", "#text", "#attach")) and not bob.off_screen()
+    bob.act("#back", "click")
+    alice.say("Hello?")
+    bob.until("document.querySelector('#chats mark')?.textContent == '1'")
+    assert bob.can_tap("#chats button")
+    axe.check(bob)
 
 
 def test_a_cut_connection_an_expired_token_and_a_restart(users, make_server):
