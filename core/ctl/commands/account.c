@@ -199,7 +199,12 @@ DOMAIN_COMMAND(MK_CMD_HOME | MK_CMD_NEW_ACCOUNT, account_put, "account put", "PU
 		return c->err;
 	const int is_new = create_if_missing(c, st, j);
 
-	if (is_new < 0 || (has_profile && g.svc->update(g.inst, c, st, j) < 0))
+	if (is_new < 0)
+		return is_new;
+	/* This region may only just have learnt that another one has the account. */
+	if (mk_cmd_pass_on(c, st, j))
+		return 0;
+	if (has_profile && g.svc->update(g.inst, c, st, j) < 0)
 		return c->err;
 	mk_cmd_str(c, "jid", mk_jid_full(j));
 	mk_cmd_bool(c, "created", is_new == 1);

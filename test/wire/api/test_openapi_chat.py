@@ -142,3 +142,17 @@ def test_the_library_of_standard_webhooks_takes_the_secret(s, web_service):
 def test_broken_json_is_refused_with_its_place(shared, path, body, said):
     status, answer = root(shared, "POST", path, body)
     assert status == 400 and said in answer.get("detail", answer.get("error"))
+
+
+def test_profiles_and_groups_have_their_types(shared):
+    document, alice, bob = Document(shared), App(shared), App(shared)
+    document.check("vcard_profile", alice.ok("GET", "/profile"))
+    profile = {"name": "Alice", "picture": "https://a.example/", "data": {"k": []}}
+    document.check("vcard_update", alice.ok("PATCH", "/profile", profile))
+    for person in alice, bob:
+        document.check("vcard_lookup", bob.ok("GET", "/profiles/" + person.jid))
+    made = document.check("muc_light_start", alice.ok("POST", "/light-rooms", {"members": [bob.jid]}))
+    document.check("muc_light_member", bob.ok("GET", "/light-rooms/" + made["room"]))
+    document.check("muc_light_members", bob.ok("GET", "/light-rooms/%s/members" % made["room"]))
+    start = document.operations["muc_light_start"]["requestBody"]["content"]["application/json"]["schema"]
+    assert document.faults(start, {"members": [7]}) and not document.faults(start, {"members": [bob.jid]})

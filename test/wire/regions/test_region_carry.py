@@ -419,6 +419,21 @@ def test_an_administrator_sends_for_an_account(eu, us, connect):
     assert heard(bob) == "by API"
 
 
+def test_profiles_and_new_groups(eu, us):
+    for here, there in (eu, us), (us, eu):
+        new, a = "put-%s@%s" % (here.region, DOMAIN), there.account()
+        assert [s.request("account put", jid=new, name=s.region)["rows"][0]["created"]
+                for s in (here, there)] == [True, False]
+        for who in basic(a.jid, a.password), basic(*ROOT):
+            with Api(here.http, who) as api:
+                path = "/api/v1/accounts/" + a.jid
+                assert api("GET", path + "/profiles/" + new)[1]["name"] == there.region
+                assert api("PATCH", path + "/profile", {"data": {"a": 1}})[1]["data"] == {"a": 1}
+                status, made = api("POST", path + "/light-rooms", {"name": "Tea", "members": [new]})
+                assert status == 200, made
+                assert api("GET", path + "/light-rooms/" + made["room"])[1]["name"] == "Tea"
+
+
 def test_a_list_says_that_it_covers_one_region(eu, us):
     for command in "account list", "account count", "session count", "presence list":
         assert us.command(command, domain=DOMAIN)["warning"] == "this covers only the region us"

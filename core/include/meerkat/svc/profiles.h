@@ -62,12 +62,12 @@ static inline bool mk_profiles_take_(struct mk_inst *giver, const void *fns, voi
 	return false;
 }
 
-/* The service for an account or a room of this region. Both members are NULL if there is none. */
+/* The service for an account or a room. Both members are NULL if there is none. */
 static inline struct mk_profiles_giver mk_profiles_find(const struct mk_jid *j)
 {
 	struct mk_profiles_giver g = { NULL, NULL };
 
-	if (mk_jid_local(j).n == 0 || mk_region_is_remote(j))
+	if (mk_jid_local(j).n == 0)
 		return g;
 	if (mk_domain_type(j) != NULL)
 		mk_service_each(NULL, mk_jid_domain(j), MK_PROFILES, 1, mk_profiles_take_, &g);
@@ -85,7 +85,8 @@ static inline int mk_profiles_read(struct mk_store *st, const struct mk_jid *vie
 	int err = 0;
 
 	for (uint32_t k = 0; k < n; k++)
-		givers[k] = mk_profiles_find(all[k].jid);
+		if (!mk_region_is_remote(all[k].jid))
+			givers[k] = mk_profiles_find(all[k].jid);
 	for (uint32_t first = 0; first < n && err == 0; first++) {
 		const struct mk_profiles_giver g = givers[first];
 		struct mk_profile *batch[MK_PROFILES_BATCH];
