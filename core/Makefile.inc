@@ -18,10 +18,12 @@ pkginclude_HEADERS += core/include/meerkat/backoff.h core/include/meerkat/cache.
 pkginclude_HEADERS += core/include/meerkat/backlog.h core/include/meerkat/sid.h
 pkginclude_HEADERS += core/include/meerkat/error.h core/include/meerkat/document.h
 pkginclude_HEADERS += core/include/meerkat/append.h core/include/meerkat/reads.h
+pkginclude_HEADERS += core/include/meerkat/dormant.h
 pkgincludesvcdir = $(pkgincludedir)/svc
 pkgincludesvc_HEADERS = core/include/meerkat/svc/adhoc.h core/include/meerkat/svc/archive.h \
 	core/include/meerkat/svc/amp.h core/include/meerkat/svc/branding.h \
 	core/include/meerkat/svc/node-data.h \
+	core/include/meerkat/svc/event-stream.h core/include/meerkat/svc/memberships.h \
 	core/include/meerkat/svc/blocking.h core/include/meerkat/svc/caps.h \
 	core/include/meerkat/svc/client-certificates.h \
 	core/include/meerkat/svc/http-url.h core/include/meerkat/svc/login-tokens.h \

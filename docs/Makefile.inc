@@ -23,6 +23,7 @@ nobase_dist_manual_DATA += docs/cluster/performance.md
 nobase_dist_manual_DATA += docs/cluster/regions.md
 nobase_dist_manual_DATA += docs/develop/apis.md docs/develop/chat.md
 nobase_dist_manual_DATA += docs/develop/chat-people.md
+nobase_dist_manual_DATA += docs/develop/chat-events.md
 nobase_dist_manual_DATA += docs/develop/apps.md
 nobase_dist_manual_DATA += docs/develop/apps-xmpp.md
 nobase_dist_manual_DATA += docs/develop/events.md

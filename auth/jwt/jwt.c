@@ -13,6 +13,7 @@
 #include <meerkat/plugin.h>
 #include <meerkat/backoff.h>
 #include <meerkat/svc/http-client.h>
+#include <meerkat/svc/event-stream.h>
 #include <meerkat/svc/login-tokens.h>
 #include <meerkat/workaround.h>
 
@@ -330,6 +331,20 @@ static const char *claimed_user(struct mk_inst *i, struct mk_arena *a, struct mk
 
 static const struct mk_login_tokens_svc login_tokens = { sizeof login_tokens, is_confined, claimed_user };
 
+#define NEVER_S 1e15
+
+static int64_t end_ms(struct mk_inst *i, struct mk_str text)
+{
+	const struct conf *c = mk_inst_conf(i);
+	struct mk_json *claims = token_unchecked_claims(mk_turn_arena(), text);
+	const double seconds = claims != NULL ? mk_json_real(mk_json_get(claims, "exp"), NEVER_S) : 0;
+
+	mk_json_free(&claims);
+	return seconds <= 0 ? 0 : seconds < NEVER_S ? (int64_t)(seconds * 1000) + c->leeway : INT64_MAX;
+}
+
+static const struct mk_token_ends_svc token_ends = { sizeof token_ends, end_ms };
+
 /* ---- the plugin -------------------------------------------------------------------------- */
 
 static bool is_set(const char *text) { return text != NULL && *text != '\0'; }
@@ -391,6 +406,8 @@ static int start(struct mk_inst *i)
 	s->keys = key_cache_new(i, read_keys);
 	mk_inst_set_data(i, s);
 	r = mk_service_offer(i, MK_LOGIN_TOKENS, 1, &login_tokens);
+	if (r == 0)
+		r = mk_service_offer(i, MK_TOKEN_ENDS, 1, &token_ends);
 	if (r == 0)
 		r = mk_source_add(i, &source);
 	if (r == 0)

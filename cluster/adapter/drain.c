@@ -108,7 +108,10 @@ static bool move_next_slice(struct search *f)
 	for (uint32_t k = before; k < f->n; k++)
 		mk_entity_keep(f->entity[k]);
 	for (uint32_t k = before; k < f->n; k++) {
-		if (f->wants_rooms)
+		/* An account that a slot keeps open (meerkat/dormant.h) moves later, with its sessions. */
+		if (f->wants_rooms && mk_domain_of(f->entity[k]->jid) != NULL)
+			mk_slots_let_go(f->entity[k]);
+		else if (f->wants_rooms)
 			mk_adapter_move_room(f->entity[k]);
 		else if (f->closes)
 			mk_adapter_close_account(f->entity[k]);

@@ -1,6 +1,7 @@
 libcore_a_SOURCES += core/session/backlog.c core/session/backlog.h core/session/busy.c core/session/busy.h core/session/commit.c core/session/commit.h core/session/entity.c core/session/event.c core/session/event.h core/session/give_back.c core/session/kept.c core/session/pack.c core/session/pack.h core/session/parcel.c core/session/parcel.h core/session/session.c core/session/session.h core/session/shut.c core/session/slot.c core/session/step.c core/session/step.h core/session/tables.h core/session/trace.c core/session/trace.h
 libcore_a_SOURCES += core/session/credential.c core/session/credential.h
 libcore_a_SOURCES += core/session/delivered.c core/session/delivered.h
+libcore_a_SOURCES += core/session/dormant.c
 libcore_a_SOURCES += core/session/ending.c core/session/ending.h
 libcore_a_SOURCES += core/session/erased.c core/session/erased.h
 libcore_a_SOURCES += core/session/order.c core/session/order.h core/session/sender.h

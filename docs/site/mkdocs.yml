@@ -81,6 +81,7 @@ nav:
       - docs/develop/apps-xmpp.md
       - docs/develop/chat.md
       - docs/develop/chat-people.md
+      - docs/develop/chat-events.md
       - docs/develop/apis.md
       - docs/develop/events.md
       - docs/develop/mongooseim.md

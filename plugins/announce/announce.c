@@ -6,6 +6,7 @@
  */
 #include "announce.h"
 
+#include <meerkat/delivery.h>
 #include <meerkat/table_home.h>
 
 static const struct mk_column motd_columns[] = {
@@ -58,7 +59,8 @@ struct mk_stanza *announcement(const struct mk_jid *domain, struct mk_str subjec
 static enum mk_verdict on_presence(struct mk_inst *i, struct mk_ev_stanza *ev)
 {
 	if (mk_stanza_to(ev->stanza) == NULL && mk_stanza_type(ev->stanza) == MK_TYPE_NONE &&
-	    !mk_session_is_available(ev->session) && line_has_motd(mk_session_jid(ev->session)))
+	    !mk_session_is_available(ev->session) && !mk_session_is_dormant(ev->session) &&
+	    line_has_motd(mk_session_jid(ev->session)))
 		line_add_motd(i, mk_session_jid(ev->session), 0);
 	return MK_NEXT;
 }

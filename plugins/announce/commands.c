@@ -6,6 +6,7 @@
  */
 #include "announce.h"
 
+#include <meerkat/delivery.h>
 #include <meerkat/admission.h>
 
 #include <meerkat/carry.h>
@@ -39,9 +40,10 @@ static void add_session(struct mk_inst *i, struct mk_session *s, void *data)
 
 	if (!mk_session_is_available(s) || !mk_str_eq(mk_jid_domain(to), mk_jid_domain(c->domain)))
 		return;
+	/* The message of the day comes only once, and an event stream's session would not show it. */
 	if (c->s != NULL)
 		line_add(i, to, c->s);
-	else
+	else if (mk_session_priority(s) >= 0 || !mk_session_is_dormant(s))
 		line_add_motd(i, to, c->id);
 }
 

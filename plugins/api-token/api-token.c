@@ -13,6 +13,7 @@
 #include <meerkat/export.h>
 #include <meerkat/move.h>
 #include <meerkat/cache.h>
+#include <meerkat/svc/event-stream.h>
 #include <meerkat/svc/logins.h>
 #include <meerkat/svc/self-service.h>
 #include <meerkat/table_home.h>
@@ -195,6 +196,19 @@ static enum mk_auth_answer on_known(struct mk_inst *i, struct mk_arena *a, struc
 	return answer;
 }
 
+static int64_t end_ms(struct mk_inst *i, struct mk_str text)
+{
+	struct token t;
+	int64_t expires;
+	void *k;
+
+	if (!token_read(mk_turn_arena(), text, &t) || !mk_cache_get(i, CACHE, key_of(&t), &k))
+		return 0;
+	expires = ((const struct known *)k)->expires;
+	known_unref(k);
+	return expires != 0 ? expires : INT64_MAX;
+}
+
 /* ---- in storage ----------------------------------------------------------------------------- */
 
 static char *text_of(const struct mk_value *v)
@@ -335,8 +349,11 @@ static int start(struct mk_inst *i)
 	/* Makers come first, because they are found by their tokens. */
 	static const struct mk_move_table own[] = { { sizeof *own, &makers, NULL, false, maker_is_for },
 		{ sizeof *own, &tokens, "user", false, NULL } };
+	static const struct mk_token_ends_svc ends = { sizeof ends, end_ms };
 	int r = mk_service_offer(i, "bearer", 1, &bearer);
 
+	if (r == 0)
+		r = mk_service_offer(i, MK_TOKEN_ENDS, 1, &ends);
 	for (int k = 0; r == 0 && k < 2; k++)
 		r = mk_move_table_add(&own[k]);
 	if (r == 0)

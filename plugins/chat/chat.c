@@ -4,7 +4,7 @@
  * It stores nothing. Each command becomes the stanza that a client would send, or reads from the plugin that
  * owns the data.
  */
-#include "chat.h"
+#include "events.h"
 
 #include <meerkat/rate.h>
 #include <meerkat/removal.h>
@@ -19,6 +19,10 @@ static const struct mk_conf_item items[] = {
 		"0: no limit."),
 	MK_CONF_FIELD(struct chat_conf, repeat_window, int64_t, MK_CONF_DURATION, 0, "10m", "1s..1d",
 		"How long a repeated send with the same client_id makes no second message."),
+	MK_CONF_I(struct chat_conf, max_streams, "20", "1..1000",
+		"Event streams that a user may have open. Backends may have as many more for her."),
+	MK_CONF_B(struct chat_conf, online_members, "no",
+		"The members of a MUC Light group see who of them is online, as contacts do."),
 	{ 0 },
 };
 static const struct mk_conf_schema schema = MK_CONF_SCHEMA(struct chat_conf, items);
@@ -104,6 +108,7 @@ static int start(struct mk_inst *i)
 	} handlers[] = {
 		{ ASK_SEND, on_send },
 		{ ASK_SEND_ONCE, on_send },
+		{ ASK_TYPING, on_typing },
 		{ ASK_BARRIER, on_barrier },
 		{ ASK_PASSED, on_passed },
 		{ ASK_REQUEST, on_request },
@@ -123,13 +128,27 @@ static int start(struct mk_inst *i)
 		r = mk_on_stanza_deliver(i, PRIO_BEFORE_GUARDS, MK_M_MESSAGE | MK_M_ERROR, on_deliver);
 	if (r == 0)
 		r = mk_removal_handle(i, &removal);
+	if (r == 0)
+		r = watchers_start(i);
+	if (r == 0)
+		r = fellows_start(i);
+	if (r == 0)
+		r = streams_start(i);
 	if (r < 0)
 		stop(i);
 	return r;
+}
+
+static int load(struct mk_module *m)
+{
+	const int r = watchers_load(m);
+
+	return r < 0 ? r : fellows_load(m);
 }
 
 static const char *const needs[] = { "?svc:archive/1", "?svc:inbox/1", NULL };
 
 MK_PLUGIN(chat, "chat", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0", .license = "BSD-2-Clause",
 	.summary = "Lets apps and backends chat in JSON, by commands and over HTTP.", .needs = needs,
-	.conf = &schema, .metrics = metrics, .commands = chat_commands, .start = start, .stop = stop)
+	.conf = &schema, .metrics = metrics, .commands = chat_commands, .load = load, .start = start,
+	.stop = stop, .worker_stop = streams_worker_stop)

@@ -14,6 +14,7 @@
 #include <meerkat/plugin.h>
 
 #define NS_BLOCKING "urn:xmpp:blocking"
+#define NS_CHAT_STATES "http://jabber.org/protocol/chatstates"
 #define NS_CONVERSATION "erlang-solutions.com:xmpp:inbox:0#conversation"
 #define NS_POSITIONS "esl:xmpp:smart-markers:0"
 #define NS_PUSH "urn:xmpp:push:0"
@@ -21,6 +22,7 @@
 /* The questions. Nodes send each other these names. */
 #define ASK_SEND "send"           /* a <message/> with a new id */
 #define ASK_SEND_ONCE "send-once" /* one with the caller's id, which may be a repeat */
+#define ASK_TYPING "typing"       /* a <message/> with only a chat state */
 #define ASK_BARRIER "barrier"     /* empty; answered when the room has journaled what came before */
 #define ASK_PASSED "passed"       /* empty; answered when the recipient's side has handled what came before */
 #define ASK_REQUEST "request"     /* an <iq/> to the account itself */
@@ -35,7 +37,8 @@
 #define TARGET_DEPTH 1000
 
 struct chat_conf {
-	int64_t rate, repeat_window;
+	int64_t rate, repeat_window, max_streams;
+	bool online_members;
 };
 
 enum chat_metric { REPEATS, LIMITED };
@@ -104,7 +107,7 @@ compose_fn compose_settings, compose_positions, compose_blocklist, compose_block
 /* ---- history.c ------------------------------------------------------------------------------- */
 
 struct history_query {
-	const struct mk_jid *user, *with;
+	const struct mk_jid *user, *with; /* with NULL, for history_search: all her direct chats */
 	bool is_group, is_forward;
 	int64_t after, before; /* ids, exclusive; 0: no bound */
 	int64_t limit;         /* of rows */
@@ -116,6 +119,9 @@ struct history_query {
 /* Writes the question ASK_HISTORY, and returns the owner of the archive. */
 const struct mk_jid *history_question(struct mk_arena *a, const struct history_query *h, struct mk_str *out);
 reader_fn history_read;
+/* The form of an entry of the user's own archive, or NULL. */
+struct mk_archive_entry;
+struct mk_json *history_form(const struct mk_jid *user, const struct mk_archive_entry *e);
 /* In a job at the home of the archive's owner: the answer to that question. */
 struct mk_json *history_search(struct mk_inst *i, struct mk_store *st, const struct history_query *h);
 
@@ -164,7 +170,7 @@ void after_refusals(struct mk_inst *i, const struct mk_jid *user, void (*then)(s
 /* ---- the others ------------------------------------------------------------------------------ */
 
 reader_fn list_read;
-mk_cluster_fn on_send, on_barrier, on_passed, on_request;
+mk_cluster_fn on_send, on_typing, on_barrier, on_passed, on_request;
 enum mk_verdict on_deliver(struct mk_inst *i, struct mk_ev_stanza *ev);
 extern const struct mk_command *const chat_commands[];
 

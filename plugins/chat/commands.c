@@ -209,6 +209,32 @@ static int run_unread(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	return r < 0 ? r : ask_for_command(i, c, p.user, ASK_LIST, MK_STR("{}"));
 }
 
+/* ---- the event stream ------------------------------------------------------------------------ */
+
+static int run_typing(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+{
+	struct parties p;
+	const int r = read_parties(i, c, st, &p);
+
+	if (r < 0)
+		return r;
+	struct mk_stanza *s = mk_stanza_new(MK_MESSAGE, p.is_group ? "groupchat" : "chat", p.user, p.with);
+
+	mk_elem_add(mk_stanza_root(s), mk_cmd_flag(c, "stopped") ? "paused" : "composing", NS_CHAT_STATES);
+	return pass_stanza(i, c, ASK_TYPING, s, 0);
+}
+
+/* http-api then hands the request to stream.c. */
+static int run_events(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+{
+	struct parties p;
+	const int r = read_parties(i, c, st, &p);
+
+	if (r == 0)
+		mk_cmd_str(c, "user", mk_jid_full(p.user));
+	return r;
+}
+
 /* ---- declarations ---------------------------------------------------------------------------- */
 
 /* clang-format off */
@@ -243,6 +269,10 @@ static const struct mk_arg react_args[] = { MESSAGE,
 static const struct mk_arg set_args[] = { CHAT,
 	{ "mute", MK_ARG_INT, true, "send no pushes for so many seconds; 0 ends that" },
 	{ "box", MK_ARG_TEXT, true, "archive it until its next message, or bring it back" }, { 0 } };
+static const struct mk_arg typing_args[] = { CHAT,
+	{ "stopped", MK_ARG_FLAG, true, "she no longer types" }, { 0 } };
+static const struct mk_arg events_args[] = { USER,
+	{ "after", MK_ARG_TEXT, true, "resume behind the event with this id" }, { 0 } };
 static const struct mk_arg block_args[] = { BLOCKED,
 	{ "report", MK_ARG_TEXT, true, "also report it to the operator" },
 	{ "text", SAID(MK_ARG_TEXT), true, "what the report says" }, { 0 } };
@@ -288,6 +318,9 @@ COMMAND(react, "PUT", "/chats/{with}/messages/{id}/reactions", react_args, IDS,
 COMMAND(read, "PUT", "/chats/{with}/read", message_args, IDS, "Marks a chat as read up to a message.");
 COMMAND(positions, "GET", "/chats/{with}/read", chat_args, "[from, target, time]",
 	"Lists how far each person has read a chat.");
+COMMAND(typing, "PUT", "/chats/{with}/typing", typing_args, NULL, "Tells a chat that an account is typing.");
+COMMAND(events, "GET", "/events", events_args, "user",
+	"Streams an account's events over REST. In other ways, it only checks the right to do so.");
 COMMAND(blocks, "GET", "/blocks", user_args, "[jid]", "Lists whom an account blocks.");
 COMMAND(block, "PUT", "/blocks/{blocked}", block_args, NULL, "Adds an address to an account's block list.");
 COMMAND(unblock, "DELETE", "/blocks/{blocked}", unblock_args, NULL,
@@ -295,6 +328,7 @@ COMMAND(unblock, "DELETE", "/blocks/{blocked}", unblock_args, NULL,
 COMMAND(push, "POST", "/push", push_args, NULL, "Registers a device for an account's push notifications.");
 /* clang-format on */
 
-const struct mk_command *const chat_commands[] = { &command_list, &command_unread, &command_set,
-	&command_history, &command_send, &command_edit, &command_delete, &command_react, &command_read,
-	&command_positions, &command_blocks, &command_block, &command_unblock, &command_push, NULL };
+const struct mk_command *const chat_commands[] = { &command_typing, &command_events, &command_list,
+	&command_unread, &command_set, &command_history, &command_send, &command_edit, &command_delete,
+	&command_react, &command_read, &command_positions, &command_blocks, &command_block, &command_unblock,
+	&command_push, NULL };

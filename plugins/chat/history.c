@@ -72,10 +72,12 @@ static bool ask_room(struct mk_inst *giver, const void *fns, void *reader)
 static struct mk_json *refusal_form(const struct history_query *h, const struct mk_archive_entry *e)
 {
 	const struct mk_elem *error = mk_elem_child(e->message, "error", NULL);
-	const char *target = mk_elem_attr_nonempty(e->message, "id"), *other = mk_jid_full(h->with);
+	const char *target = mk_elem_attr_nonempty(e->message, "id");
+	const char *other = mk_elem_attr_nonempty(e->message, "from");
 	char cursor[24], time[32];
 
-	if (error == NULL || target == NULL || !mk_streq(mk_elem_attr(e->message, "from"), other))
+	if (error == NULL || target == NULL || other == NULL ||
+		(h->with != NULL && !mk_streq(other, mk_jid_full(h->with))))
 		return NULL;
 	struct mk_json *o = mk_json_object();
 
@@ -106,6 +108,11 @@ static struct mk_json *form_of(const struct history_query *h, const struct mk_ar
 	if (h->own != NULL && !mk_streq(json_optional_at(form, "from"), mk_jid_full(h->user)))
 		mk_json_free(&form);
 	return form;
+}
+
+struct mk_json *history_form(const struct mk_jid *user, const struct mk_archive_entry *e)
+{
+	return form_of(&(struct history_query){ .user = user }, e);
 }
 
 static void add_to_batch(void *reader, const struct mk_archive_entry *e)

@@ -5,7 +5,7 @@
  * a repeat with its id would be dropped. The archive may be slow, so the error does not wait until it is
  * noted. Searches of that user's history do, because a repeat may follow the error.
  */
-#include "chat.h"
+#include "events.h"
 
 #include <meerkat/map.h>
 #include <meerkat/svc/archive.h>
@@ -97,6 +97,7 @@ static bool append_error(struct mk_inst *archive, const void *fns, void *note)
 	mk_elem_set(copy, "type", mk_streq(mk_elem_attr(error, "type"), "wait") ? "wait" : "cancel");
 	mk_elem_add(copy, condition_name(error), "urn:ietf:params:xml:ns:xmpp-stanzas");
 	((const struct mk_archive_svc *)fns)->append(archive, NULL, s->queue->user, &entry);
+	watchers_tell_entry(s->queue->user, &entry);
 	return false;
 }
 

@@ -324,3 +324,22 @@ void on_send(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity
 	else
 		check_and_send(x);
 }
+
+/* ---- typing ---------------------------------------------------------------------------------- */
+
+static void on_typing_sent(struct mk_inst *, uint16_t error, const char *text, void *question)
+{
+	struct mk_cluster_question *q = question;
+
+	reply(&q, error != 0 ? refusal(error, text) : success());
+}
+
+/* Nothing is stored of it, so nobody waits for the other side. */
+void on_typing(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *,
+	struct mk_cluster_question *q)
+{
+	struct mk_stanza *s = stanza_of_question(i, m, &q);
+
+	if (s != NULL)
+		mk_send_as_client(i, &s, on_typing_sent, q);
+}

@@ -39,6 +39,11 @@ extern const struct mk_http_stream api_stream;
 void api_answer_rows(struct mk_inst *i, const struct call *c, struct mk_str head,
 	const struct mk_cmd_told *told, struct mk_str tail);
 
+/* ---- events.c --------------------------------------------------------------------------- */
+
+/* After MK_EVENT_STREAM_COMMAND has succeeded. */
+void api_answer_events(const struct call *c, const struct mk_cmd_told *told);
+
 /* ---- table.c: the commands, as HTTP names them ------------------------------------------ */
 
 enum { SEGMENTS = 8 };

@@ -4,6 +4,7 @@
 #include "http-api.h"
 
 #include <meerkat/server.h>
+#include <meerkat/svc/event-stream.h>
 #include <stdio.h>
 
 #include "../lib/json-members/json_members.h"
@@ -290,12 +291,13 @@ static struct mk_json *result_schema(struct mk_arena *a, struct mk_json *schemas
 	return ref(mk_arena_printf(a, SCHEMAS "%s_result", id));
 }
 
-static void add_answers(struct mk_json *op, const struct route *r, struct mk_json *schema)
+static void add_answers(struct mk_json *op, const struct route *r, const char *type, const char *doc,
+	struct mk_json *schema)
 {
 	struct mk_json *answers = object_in(op, "responses"), *ok = object_in(answers, "200");
 
-	in(ok, "description", text("What the command answers."));
-	in(object_in(object_in(ok, "content"), API_JSON), "schema", schema);
+	in(ok, "description", text(doc));
+	in(object_in(object_in(ok, "content"), type), "schema", schema);
 	if (r->method != MK_HTTP_GET)
 		in(object_in(answers, "204"), "description", text("Done, and there is nothing to say."));
 	in(answers, "default", ref("#/components/responses/Problem"));
@@ -331,7 +333,13 @@ static void add_operation(struct mk_arena *a, struct mk_json *paths, struct mk_j
 	if (mk_json_bool(mk_json_get(r->command, "for_all"), false))
 		in(who, NULL, text("all"));
 	add_arguments(a, op, r);
-	add_answers(op, r, result_schema(a, schemas, id, mk_json_get(r->command, "result")));
+	if (mk_streq(name, MK_EVENT_STREAM_COMMAND))
+		add_answers(op, r, "text/event-stream", "Server-sent events, with these types of data: entry "
+			"(Entry), typing (Typing), online (OnlineState), changed (ChangedGroups), reset and "
+			"ready (empty objects).", type_schema(a, "text"));
+	else
+		add_answers(op, r, API_JSON, "What the command answers.",
+			result_schema(a, schemas, id, mk_json_get(r->command, "result")));
 }
 
 /* An app acts for one account, and uploads files. */

@@ -12,6 +12,7 @@
 #include <meerkat/app_command.h>
 #include <meerkat/escape.h>
 #include <meerkat/rights.h>
+#include <meerkat/svc/event-stream.h>
 
 #include "../lib/json-members/json_members.h"
 
@@ -24,7 +25,7 @@ struct rest {
 	struct mk_str segment[SEGMENTS + 1];
 	uint32_t n;
 	const struct route *route;
-	bool has_pages;
+	bool has_pages, is_event_stream;
 	int64_t limit;
 	struct mk_json *args;
 };
@@ -406,6 +407,8 @@ static void on_told(struct mk_inst *i, const struct mk_cmd_told *told, void *dat
 		problem(&x->c, api_status(told->code, told->error),
 			mk_streq(told->error, MK_CMD_NOT_FOR_LIMITED) ? "password-needed" : told->code,
 			told->error);
+	} else if (x->is_event_stream) {
+		api_answer_events(&x->c, told);
 	} else if (api_has_rows(told)) {
 		answer_rows(i, x, told, next_of(x, told));
 	} else if (told->text != NULL || told->warning != NULL) {
@@ -469,6 +472,7 @@ static void with_table(struct mk_inst *i, const struct table *t, void *data)
 		const char *name = mk_arena_strdup(x->c.arena, command_name(x->route->command));
 
 		x->route = NULL;
+		x->is_event_stream = mk_streq(name, MK_EVENT_STREAM_COMMAND);
 		api_ask(i, &x->c, name, x->args, on_told, x);
 	}
 }

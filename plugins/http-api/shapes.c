@@ -66,6 +66,17 @@ const struct shape shapes[] = {
 	{ "MemberChange", "A user's new role in a group.", FIELDS(
 		{ "jid", "text", NULL },
 		{ "role", "owner|member|none", NULL }), NULL },
+	{ "Typing", "Somebody has begun or stopped typing.", FIELDS(
+		{ "chat", "text", "The address of the other person, or of the group." },
+		{ "type", "ChatType", NULL },
+		{ "from", "text", NULL },
+		{ "typing", "bool", NULL }), NULL },
+	{ "OnlineState", "Somebody has come or gone.", FIELDS(
+		{ "jid", "text", NULL },
+		{ "online", "bool", NULL }), NULL },
+	{ "ChangedGroups", "What a resumed event stream knows of the user's groups.", FIELDS(
+		{ "changed", "text[]", "Those that may have new entries." },
+		{ "groups", "text[]", "All that she is in." }), NULL },
 
 	{ "chat_list_result", NULL, FIELDS({ "items", "chat_list_item[]", NULL }), NULL },
 	{ "chat_list_item", NULL, FIELDS(

@@ -7,6 +7,7 @@
 #include "http-api.h"
 
 struct sending {
+	const struct mk_http_stream *callbacks;        /* first, as in an event stream */
 	struct call c;
 	struct mk_cmd_spool *spool;
 	struct mk_str tail;
@@ -71,7 +72,7 @@ static void on_sent(struct mk_inst *i, const struct mk_http *h, struct mk_http_r
 {
 	struct sending *s = *h->own(r);
 
-	if (s != NULL && !s->is_reading)
+	if (!s->is_reading)
 		read_next(i, s);
 }
 
@@ -79,14 +80,32 @@ static void on_lost(struct mk_inst *i, const struct mk_http *h, struct mk_http_r
 {
 	struct sending *s = *h->own(r);
 
-	if (s == NULL)
-		return;
 	s->is_lost = true;
 	if (!s->is_reading)
 		finish(i, s);
 }
 
-const struct mk_http_stream api_stream = { sizeof api_stream, NULL, on_sent, on_lost };
+static const struct mk_http_stream spooled = { sizeof spooled, NULL, on_sent, on_lost };
+
+/* The request may be another plugin's by now (meerkat/svc/event-stream.h). */
+static const struct mk_http_stream *callbacks_of(const struct mk_http *h, struct mk_http_req *r)
+{
+	return *h->own(r) != NULL ? *(const struct mk_http_stream **)*h->own(r) : NULL;
+}
+
+static void pass_sent(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r)
+{
+	if (callbacks_of(h, r) != NULL)
+		callbacks_of(h, r)->sent(i, h, r);
+}
+
+static void pass_lost(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r)
+{
+	if (callbacks_of(h, r) != NULL)
+		callbacks_of(h, r)->lost(i, h, r);
+}
+
+const struct mk_http_stream api_stream = { sizeof api_stream, NULL, pass_sent, pass_lost };
 
 void api_answer_rows(struct mk_inst *i, const struct call *c, struct mk_str head,
 	const struct mk_cmd_told *told, struct mk_str tail)
@@ -101,7 +120,7 @@ void api_answer_rows(struct mk_inst *i, const struct call *c, struct mk_str head
 		return;
 	}
 	s = mk_arena_alloc(c->arena, sizeof *s);
-	*s = (struct sending){ .c = *c, .spool = *told->spool, .tail = tail,
+	*s = (struct sending){ &spooled, .c = *c, .spool = *told->spool, .tail = tail,
 		.piece = mk_arena_alloc(c->arena, API_PIECE), .is_lost = h->link(c->r) == NULL };
 	*told->spool = NULL;
 	*h->own(c->r) = s;

@@ -3,16 +3,19 @@
  *
  * Other requests are short, and each is authorized by itself. A stream of Server-Sent Events can last for
  * days, so its login is checked again: in memory before each piece, and in storage after a change
- * (meerkat/rights.h) or when the last such check is a minute old. Meanwhile the pieces are held back. Runs
- * on the connection's worker, but for `check_storage`.
+ * (meerkat/rights.h) or when the last such check is a minute old. Meanwhile the pieces are held back. A
+ * timer ends the stream when its token expires, so a piece that only keeps it alive needs no check. Runs on
+ * the connection's worker, but for `check_storage`.
  */
 #include "http.h"
 
 #include <meerkat/activity.h>
 #include <meerkat/list.h>
 #include <meerkat/rights.h>
+#include <meerkat/svc/event-stream.h>
 
 #define TRUSTED_USEC (60 * INT64_C(1000000))
+#define CLOCK_MS     3600000           /* then the wall clock is read again     */
 #define HELD_BYTES   65536             /* above this the handler has to wait    */
 
 enum kind { LISTENER_ADMIN, TOKEN, ACCOUNT, DOMAIN_PASSWORD };
@@ -31,6 +34,8 @@ struct http_login {
 	const char *admin_code;        /* of the listener, at the login; in req */
 	enum mk_auth_answer answer;    /* the job's result                      */
 	mk_usec trusted_until;         /* then storage is asked again           */
+	int64_t end_ms;                /* as mk_token_ends_svc tells it         */
+	struct mk_timer *timer;        /* until then                            */
 	bool is_checking;
 	bool is_suspect;               /* a change named this login: end it unless storage confirms it */
 	bool is_outdated;              /* a change came during the check        */
@@ -50,6 +55,52 @@ static void login_free(struct http_login *l)
 	mk_buf_free(&l->held);
 	mk_jid_unref(&l->jid);
 	mk_free(l);
+}
+
+static void end_stream(const struct http_login *l);
+
+static void await_end(struct mk_inst *i, void *login);
+
+static void start_timer(struct http_login *l)
+{
+	const int64_t left = l->end_ms - mk_wall_ms();
+
+	l->timer = mk_timer_start(l->inst, left < 0 ? 0 : left < CLOCK_MS ? left : CLOCK_MS, await_end, l);
+}
+
+static void await_end(struct mk_inst *, void *login)
+{
+	struct http_login *l = login;
+
+	l->timer = NULL;
+	if (mk_wall_ms() < l->end_ms)
+		start_timer(l);
+	else if (l->req->conn != NULL)
+		end_stream(l);
+}
+
+static bool ask_for_end(struct mk_inst *giver, const void *fns, void *login)
+{
+	struct http_login *l = login;
+
+	l->end_ms = ((const struct mk_token_ends_svc *)fns)->end_ms(giver,
+		(struct mk_str){ l->secret, l->secret_n });
+	return l->end_ms == 0;
+}
+
+static void find_end(struct http_login *l)
+{
+	const struct mk_http_req *r = l->req;
+
+	if (l->end_ms != 0 || l->region != 0)
+		return;
+	if (l->kind == TOKEN || l->kind == ACCOUNT)
+		mk_service_each(l->inst, l->kind == ACCOUNT ? mk_jid_domain(l->jid) : MK_STR_NONE,
+			MK_TOKEN_ENDS, 1, ask_for_end, l);
+	if (l->end_ms == 0 && !r->is_bearer && !r->is_bearer_login && !r->is_login_token)
+		l->end_ms = INT64_MAX;
+	if (l->end_ms != 0 && l->end_ms != INT64_MAX)
+		start_timer(l);
 }
 
 void http_recheck_begin(struct mk_inst *i, struct mk_http_req *r)
@@ -85,6 +136,7 @@ void http_recheck_begin(struct mk_inst *i, struct mk_http_req *r)
 		mk_list_init(&logins);
 	mk_list_push(&logins, &l->node);
 	r->login = l;
+	find_end(l);
 }
 
 void http_recheck_end(struct mk_http_req *r)
@@ -94,6 +146,7 @@ void http_recheck_end(struct mk_http_req *r)
 	if (l == NULL)
 		return;
 	mk_list_remove(&l->node);
+	mk_timer_stop(&l->timer);
 	r->login = NULL;
 	l->req = NULL;
 	if (!l->is_checking)
@@ -251,6 +304,7 @@ static void on_checked(struct mk_inst *, void *data)
 		if (l->answer == MK_AUTH_YES)
 			l->trusted_until = mk_now_usec() + TRUSTED_USEC;
 		l->is_suspect = false;
+		find_end(l);
 		release(l);
 	}
 	if (was_answered)
@@ -262,9 +316,12 @@ static void on_checked(struct mk_inst *, void *data)
 bool http_recheck_send(struct mk_http_req *r, struct mk_str piece)
 {
 	struct http_login *l = r->login;
+	const bool is_idle = l->end_ms != 0 && l->trusted_until != 0 &&
+		mk_str_eq(piece, MK_STR(MK_EVENT_STREAM_IDLE));
 
 	/* A refusal goes through the job, too: the handler's lost() must not run within its own call. */
-	if (!l->is_checking && (mk_now_usec() >= l->trusted_until || check_memory(l) != MK_AUTH_YES))
+	if (!l->is_checking && !is_idle &&
+	    (mk_now_usec() >= l->trusted_until || check_memory(l) != MK_AUTH_YES))
 		start_check(l);
 	if (!l->is_checking)
 		return http_send_now(r, piece);

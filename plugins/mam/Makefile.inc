@@ -5,6 +5,7 @@ modules_mam_so_SOURCES = plugins/mam/archive.c plugins/mam/bound.c plugins/mam/c
 	plugins/mam/oldids.c plugins/mam/roomprefs.c plugins/mam/undecided.c plugins/mam/versions.c \
 	plugins/mam/idset.c plugins/mam/portable.c plugins/mam/prefs.c plugins/mam/purged.c \
 	plugins/mam/query.c plugins/mam/retract.c plugins/mam/runs.c plugins/mam/sent.c plugins/mam/waits.c
+modules_mam_so_SOURCES += plugins/mam/news.c
 modules_mam_so_SOURCES += plugins/mam/copies.c plugins/mam/workarounds.c plugins/mam/workarounds.h
 modules_mam_so_SOURCES += plugins/mam/deletions.c plugins/mam/history.h plugins/mam/history_commands.c \
 	plugins/mam/history_menu.c plugins/mam/retention.c plugins/mam/room_purges.c

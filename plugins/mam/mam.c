@@ -587,7 +587,7 @@ static int start(struct mk_inst *i)
 	    (r = mk_service_offer(i, "archive", 1, &svc)) < 0 || (r = archive_start(i)) < 0 ||
 	    (r = mk_quota_add(i, &archive_quota)) < 0 || (r = mk_copies_hold(i, &archive_holder)) < 0 ||
 	    (r = deletions_start(i)) < 0 || (r = history_menu_start(i)) < 0 ||
-	    (r = mk_every(i, RETRACT_EVERY_MS, catch_up)) < 0 ||
+	    (r = mk_every(i, RETRACT_EVERY_MS, catch_up)) < 0 || (r = news_start(i)) < 0 ||
 	    (r = mk_cluster_every(i, KEEP_EVERY_MS, keep_step)) < 0) {
 		mk_inst_set_data(i, NULL);
 		keep_free(&m->keep);

@@ -237,6 +237,10 @@ void old_id_set(struct mk_elem *message, const char *old);
 const char *old_id_take(const struct entry *e, struct mk_elem *message);
 struct mk_str old_id_keep(struct mk_arena *a, const struct entry *e, struct mk_str xml);
 
+/* ---- news.c --------------------------------------------------------------------- */
+
+int news_start(struct mk_inst *i);
+
 /* ---- order.c -------------------------------------------------------------------- */
 
 int order_load(struct mk_module *m);

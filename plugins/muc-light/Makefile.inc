@@ -5,6 +5,7 @@ modules_muc_light_so_SOURCES = plugins/muc-light/affs.c plugins/muc-light/affs.h
 	plugins/muc-light/room.c plugins/muc-light/roster.c plugins/muc-light/service.c plugins/muc-light/store.c plugins/muc-light/tell.c
 modules_muc_light_so_SOURCES += plugins/muc-light/post.c plugins/muc-light/moderate.c
 modules_muc_light_so_SOURCES += plugins/muc-light/workarounds.c plugins/muc-light/workarounds.h
+modules_muc_light_so_SOURCES += plugins/muc-light/memberships.c
 modules_muc_light_so_CPPFLAGS = $(PLUGIN_CPPFLAGS)
 modules_muc_light_so_CFLAGS = $(PLUGIN_CFLAGS)
 modules_muc_light_so_LDFLAGS = $(PLUGIN_LINK)

@@ -84,6 +84,9 @@ int room_write(struct mk_store *st, const struct room *before, const struct room
 /* Counts the user's rooms at the same service as room, up to most. */
 int rooms_count(struct mk_store *st, const struct mk_jid *room, const struct mk_jid *user,
 	uint32_t most, uint64_t *out);
+/* As mk_memberships_svc.members, for rooms of that domain. */
+int occupants_each(struct mk_store *st, struct mk_str domain, const struct mk_str *rooms, uint32_t n,
+	uint32_t max_members, void (*fn)(void *arg, struct mk_str member), void *arg);
 /* The addresses of the user's rooms, sorted, in the store's arena. */
 int rooms_of(struct mk_store *st, const struct mk_jid *service, const struct mk_jid *user,
 	struct mk_str **out, uint32_t *n_out);
@@ -200,6 +203,7 @@ room_iq_fn room_archive;
 int  archive_start(struct mk_inst *i);
 int  roster_start(struct mk_inst *i);
 int  portable_start(struct mk_inst *i);
+int  memberships_start(struct mk_inst *i);
 
 /* ---- tell.c, message.c ------------------------------------------------------------------ */
 

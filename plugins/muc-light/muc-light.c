@@ -174,6 +174,8 @@ static int start(struct mk_inst *i)
 	if (err == 0)
 		err = roster_start(i);
 	if (err == 0)
+		err = memberships_start(i);
+	if (err == 0)
 		err = portable_start(i);
 	return err == 0 ? rooms_start(i) : err;
 }

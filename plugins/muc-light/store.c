@@ -8,6 +8,7 @@
 #include "light.h"
 
 #include <meerkat/cursor.h>
+#include <meerkat/reads.h>
 #include <meerkat/removal.h>
 #include <meerkat/svc/profiles.h>
 #include <meerkat/table_home.h>
@@ -53,16 +54,45 @@ enum { PAGE = 1000 };
 
 /* ---- reading ------------------------------------------------------------------------- */
 
+/* The keys between which a room's occupants are. No address has a control character. */
+struct bounds { struct mk_value after[2], before[2]; };
+static struct bounds bounds_of(struct mk_store *st, struct mk_str room)
+{
+	const char *behind = mk_arena_printf(mk_store_arena(st), "%.*s\x01", (int)room.n, room.p);
+
+	return (struct bounds){ { mk_text(room), mk_textz("") }, { mk_textz(behind), mk_textz("") } };
+}
+
+int occupants_each(struct mk_store *st, struct mk_str domain, const struct mk_str *rooms, uint32_t n,
+	uint32_t max_members, void (*fn)(void *arg, struct mk_str member), void *arg)
+{
+	const struct mk_value partition = mk_text(domain);
+	struct mk_read *reads = mk_arena_alloc(mk_store_arena(st), n * sizeof *reads);
+
+	for (uint32_t k = 0; k < n; k++) {
+		struct { struct bounds b; struct mk_range range; } *x = mk_arena_alloc(mk_store_arena(st),
+			sizeof *x);
+
+		x->b = bounds_of(st, rooms[k]);
+		x->range = (struct mk_range){ .size = sizeof x->range, .after = x->b.after,
+			.before = x->b.before, .limit = max_members + 1 };
+		reads[k] = (struct mk_read){ MK_READ_QUERY, &occupant_table, &partition,
+			.range = &x->range };
+	}
+	const enum mk_store_status s = mk_read_many(st, reads, n);
+
+	for (uint32_t k = 0; k < n && s == MK_STORE_OK; k++)
+		for (uint32_t m = 0; m < reads[k].rows.n && reads[k].rows.n <= max_members; m++)
+			fn(arg, mk_value_str(&reads[k].rows.row[m].v[O_JID]));
+	return mk_store_code(s);
+}
+
 static int occupants_read(struct mk_store *st, const struct mk_jid *room, struct affs *l)
 {
-	const char *name = mk_jid_full(room);
 	struct mk_value domain = mk_text(mk_claim_domain(room));
-	struct mk_value after[2] = { mk_textz(name), mk_textz("") };
-	/* No address has a control character. */
-	const struct mk_value before[2] = {
-		mk_textz(mk_arena_printf(mk_store_arena(st), "%s\x01", name)), mk_textz("") };
-	struct mk_cursor c = { .table = &occupant_table, .partition = &domain, .after = after,
-		.before = before, .first_page = PAGE };
+	struct bounds b = bounds_of(st, mk_strz(mk_jid_full(room)));
+	struct mk_cursor c = { .table = &occupant_table, .partition = &domain, .after = b.after,
+		.before = b.before, .first_page = PAGE };
 
 	MK_EACH_ROW(row, st, &c) {
 		struct mk_jid *jid = NULL;

@@ -493,7 +493,8 @@ static bool has_detached_recipient(const struct mk_jid *to)
 	for (const struct mk_session *s = e != NULL ? mk_entity_sessions(e) : NULL; s != NULL;
 	     s = mk_session_next(s))
 		if (mk_session_is_open(s) && mk_session_stream(s) == NULL &&
-		    (mk_jid_is_bare(to) ? mk_session_is_available(s) : mk_jid_eq(to, mk_session_jid(s))))
+		    (mk_jid_is_bare(to) ? mk_session_is_available(s) && mk_session_priority(s) >= 0
+					: mk_jid_eq(to, mk_session_jid(s))))
 			return true;
 	return false;
 }

@@ -79,7 +79,7 @@ EXTRA_DIST += \
 	test/bench/capacity test/bench/chat_commands.py test/bench/cluster-counts test/bench/cluster-load \
 	test/bench/counts test/bench/counts.json test/bench/flood test/bench/growth test/bench/install-peers \
 	test/bench/last_sync.py test/bench/levels test/bench/million test/bench/one_node.py test/bench/peers.py \
-	test/bench/room-traffic test/bench/scale test/bench/web.py test/bench/year \
+	test/bench/room-traffic test/bench/scale test/bench/web.py test/bench/chat_events.py test/bench/year \
 	test/bench/short_runs.py
 # The stress tests.
 EXTRA_DIST += test/bench/abuse test/bench/overload test/bench/power-cuts test/bench/reconnect test/bench/soak

@@ -61,6 +61,7 @@ RUNS = {
                      "presence: # KB", "MUC Light message: # KB"),
     "scale": ("scale --divide 100", "| 100,000 | 1 | last page | # | # | # |",
               "| 10,000 | 1 | removal | # | # | # |", "| 20 | 1 | a room is added | # | # | # |"),
+    "chat_events": ("chat_events.py --short", "idle streams: # KB each", "# with the streams, # without"),
     "web": ("web.py --short", "open event streams: # KB each"),
     "year": ("year --days 7", "| 7 | # | # | # | # |"),
 }

@@ -10,6 +10,7 @@ import pytest
 import mk
 from mk.api import Api, basic
 from support.chat import EXAMPLES, ROOT, App, Group, changes, listen
+from support.event_stream import Stream, befriend
 
 jsonschema = pytest.importorskip("jsonschema", reason="no openapi-spec-validator")
 SECRET = "whsec_" + base64.b64encode(bytes(range(224, 256))).decode()
@@ -112,6 +113,23 @@ def test_real_answers_and_webhooks_have_their_types(s, web_service, connect):
                for hook in document.json["webhooks"].values()]
     for _, body in web_service.wait(lambda got: {json.loads(body)["event"] for _, body in got} == set(KINDS)):
         assert [document.faults(schema, json.loads(body)) for schema in schemas].count([]) == 1, body
+
+
+def test_streamed_events_have_their_types(shared):
+    document, alice, bob = Document(shared), App(shared), App(shared)
+    befriend(alice, bob)
+    group = Group(shared, alice, bob)
+    with contextlib.closing(Stream(bob).ready()) as his, \
+            contextlib.closing(Stream(alice, his.cursor)) as hers:
+        got = hers.until("online")
+        bob.ok("PUT", "/chats/%s/typing" % group.jid)
+        bob.send(group, "a")
+        got += hers.until("entry", kind="message")
+    answer = document.operations["chat_events"]["responses"]["200"]
+    types = dict(re.findall(r"(\w+) \((\w+)\)", answer["description"]))
+    assert list(answer["content"]) == ["text/event-stream"] and {*types, "ready"} == set(dict(got))
+    for name, type_ in types.items():
+        assert document.faults({"$ref": "#/components/schemas/" + type_}, dict(got)[name]) == []
 
 
 def test_the_chat_document_has_what_an_account_may_call_below_its_own_path(shared):

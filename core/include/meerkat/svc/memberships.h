@@ -1,0 +1,37 @@
+/*
+ * meerkat/svc/memberships.h - batched reads about all groups of a user
+ *
+ * All functions run in jobs, and return 0, -MK_EAGAIN or -MK_EIO.
+ */
+#ifndef MK_SVC_MEMBERSHIPS_H
+#define MK_SVC_MEMBERSHIPS_H
+
+#include <meerkat/plugin.h>
+
+MK_BEGIN_DECLS
+
+/* Version 1, offered by muc-light. It covers the rooms of the user's own domain and region. Addresses are
+ * bare, and live in the job's arena. */
+#define MK_MEMBERSHIPS "memberships"
+struct mk_memberships_svc {
+	uint32_t size;
+	int (*rooms)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, struct mk_str **out,
+		uint32_t *n_out);
+	/* Calls fn for each member of those of the n rooms that have at most max_members. */
+	int (*members)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+		const struct mk_str *rooms, uint32_t n, uint32_t max_members,
+		void (*fn)(void *arg, struct mk_str member), void *arg);
+};
+
+/* Version 1, offered by mam. */
+#define MK_ARCHIVE_NEWS "archive-news"
+struct mk_archive_news_svc {
+	uint32_t size;
+	/* Whether each of n archives has an entry with an id above `after`. That includes the rows that this
+	 * node has not written yet, but not those of other nodes. */
+	int (*have_newer)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *const *owners,
+		uint32_t n, int64_t after, bool *out);
+};
+
+MK_END_DECLS
+#endif
