@@ -86,3 +86,4 @@ EXTRA_DIST += etc/turn man/meerkat-turn.8 rpm/firewalld/meerkat-turn.xml
 EXTRA_DIST += etc/containers
 
 include etc/javascript/Makefile.inc
+include etc/java/Makefile.inc
