@@ -72,6 +72,22 @@ def test_an_owner_deletes_the_message_of_another(js):
     js("await until(() => b.messages[1].deleted && a.unread === 0);\n a.delete(a.messages[1])")
 
 
+def test_members_see_who_is_online_where_the_site_allows_it(project, make_server):
+    s = make_server(javascript.SETTINGS, start=False)
+    javascript.add_web(s)
+    s.config["host_types"]["people"]["plugins"]["chat"] = {"online_members": True}
+    with app(project, s.start()) as js:
+        js.add("carol")
+        js.pair("group")
+        js("until(() => alice.isOnline(bob.user) && bob.isOnline(alice.user))")
+        js.cut("bob")
+        js("until(() => !alice.isOnline(bob.user))")
+        js.mend("bob")
+        js("until(() => alice.isOnline(bob.user) && bob.isOnline(alice.user))")
+        assert js("[alice.isOnline(carol.user), carol.isOnline(alice.user)]") == [False, False]
+        js("await b.leave();\n until(() => !alice.isOnline(bob.user) && !bob.isOnline(alice.user))")
+
+
 def found(js, words, *expected, where="bob"):
     """The server's index is written a moment after the message."""
     seen = []
