@@ -237,8 +237,8 @@ static void leave_others(struct mk_cmd *c, const char *data_dir)
 	if (mk_exchange_peer_has_ca_key())
 		mk_node_remove_file(data_dir, MK_NODE_CA_KEY);
 	mk_server->call(erase_certificates, NULL);
-	mk_cmd_text(c, "Uploaded files do not move. If this node has its own upload folder, copy its content "
-		"to another node, and run 'meerkatctl upload adopt' there.\n");
+	mk_cmd_text(c, "Before you remove another node, wait until 'meerkatctl check' counts no uploaded "
+		"file with one copy.\n");
 }
 
 static void leave_as_last(struct mk_cmd *c, const char *data_dir)

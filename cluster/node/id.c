@@ -12,6 +12,7 @@
 #include "store/shared.h"
 #include <meerkat/full.h>
 #include <meerkat/hash.h>
+#include <meerkat/svc/node-data.h>
 #include <meerkat/table_home.h>
 #include "base/ban.h"
 
@@ -86,6 +87,8 @@ int mk_node_id_count(struct mk_store *st)
 		n += rows.row[k].v[1].as.i >= 0;
 	return n;
 }
+
+int mk_cluster_count_members(struct mk_store *st) { return mk_node_id_count(st); }
 
 bool mk_node_id_is_forgotten(struct mk_store *st, const char *name)
 {

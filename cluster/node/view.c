@@ -2,6 +2,7 @@
  * node/view.c - copies the state of the cluster for commands and other threads that may block
  */
 #include <stdio.h>
+#include <meerkat/svc/node-data.h>
 #include "cluster/node/lease_row.h"
 #include "cluster/node/local.h"
 #include "cluster/node/proof.h"
@@ -120,4 +121,15 @@ void mk_node_name_lost(struct mk_buf *names)
 		if (v.node[k].state == MK_MEMBER_UNREACHABLE || v.node[k].state == MK_MEMBER_DEAD)
 			mk_buf_printf(names, "%s%s", names->n != 0 ? ", " : "", v.node[k].name);
 	mk_free(v.node);
+}
+
+bool mk_cluster_has_lost_node(void)
+{
+	struct mk_buf names = { 0 };
+
+	mk_node_name_lost(&names);
+	const bool has = names.n != 0;
+
+	mk_buf_free(&names);
+	return has;
 }

@@ -385,16 +385,17 @@ static int flush_rows(struct writing *w)
 	return 0;
 }
 
-static void note_missing_files(struct writing *w)
+static int put_tree(struct writing *w)
 {
 	struct mk_buf lines = { 0 };
+	const int r = mk_backup_put_tree(&w->out, w->conf, w->sum, &lines, w->diag);
 
-	w->conf->find_missing(w->conf->arg, &lines);
 	for (char *line = mk_buf_z(&lines), *end; (end = strchr(line, '\n')) != NULL; line = end + 1) {
 		*end = '\0';
 		note_loss(w, line);
 	}
 	mk_buf_free(&lines);
+	return r;
 }
 
 static int put_end(struct writing *w)
@@ -440,9 +441,7 @@ int mk_backup_write(int fd, const struct mk_backup_conf *c, struct mk_backup_sum
 	snapshots_end(&w);
 	/* Files come last, so that each upload that has a row is there. */
 	if (w.result == 0 && sum.has_files)
-		w.result = mk_backup_put_tree(&w.out, c, &sum, d);
-	if (w.result == 0 && sum.has_files && c->find_missing != NULL)
-		note_missing_files(&w);
+		w.result = put_tree(&w);
 	if (w.result == 0)
 		w.result = put_end(&w);
 	if (w.out.piece.p != NULL)

@@ -20,6 +20,7 @@
 /* In the data folder, or after the configuration's name and a dot: restore/plan.h. */
 #define MK_BACKUP_PLAN "restore-plan"
 
+struct mk_backup_files;
 struct mk_buf;
 struct mk_store_backend;
 struct mk_backup_conf {
@@ -31,8 +32,9 @@ struct mk_backup_conf {
 	/* Called after each page, with the rows so far. False: give up. May be NULL. */
 	bool (*go_on)(void *arg, uint64_t rows);
 	void *arg;
-	/* Called after the files were copied. Appends a line for each loss among them. May be NULL. */
-	void (*find_missing)(void *arg, struct mk_buf *lines);
+	/* Called before the files are copied, to add those of other nodes, and afterwards with `more` NULL.
+	 * Appends a line for each loss. May be NULL. */
+	void (*ask_plugins)(void *arg, const struct mk_backup_files *more, struct mk_buf *lost);
 	/* Only for mk_backup_restore. takes: whether it fills that backend; NULL: all. */
 	bool (*takes)(const void *takes_arg, const struct mk_store_backend *b);
 	const void *takes_arg;

@@ -17,9 +17,14 @@ struct mk_backup_entry {
 /* False if the piece is no entry, or its path is not absolute and normalized. Texts are borrowed. */
 bool mk_backup_take_entry(struct mk_str piece, struct mk_backup_entry *out);
 
-/* Writes the data folder's own entry, then all of c->belong with what lies below. Follows symbolic links.
+/* Writes the data folder's own entry, the files of c->ask_plugins, and then all of c->belong with what lies
+ * below. Follows symbolic links. `lost` gets the plugins' lines.
  * 0; -MK_EIO or -MK_ECLOSED after a line in d. */
 int mk_backup_put_tree(struct mk_backup_out *o, const struct mk_backup_conf *c, struct mk_backup_sum *sum,
-	struct mk_diag *d);
+	struct mk_buf *lost, struct mk_diag *d);
+
+/* Writes the files of each folder whose path ends with "/" and `tail` into the folder `to`. 0, or an error
+ * after a line in d. */
+int mk_backup_extract(int fd, const char *tail, const char *to, struct mk_diag *d);
 
 #endif

@@ -7,7 +7,7 @@ modules_upload_so_SOURCES = plugins/upload/commands.c plugins/upload/fault.c plu
 	plugins/upload/remove.c plugins/upload/deleted.c plugins/upload/files.c plugins/upload/menu.c
 modules_upload_so_SOURCES += plugins/upload/keep.c plugins/upload/workarounds.c plugins/upload/workarounds.h
 modules_upload_so_SOURCES += plugins/upload/nodes.c plugins/upload/recent.c plugins/upload/space.c
-modules_upload_so_SOURCES += plugins/upload/attached.c
+modules_upload_so_SOURCES += plugins/upload/attached.c plugins/upload/copies.c plugins/upload/peers.c
 modules_upload_so_CPPFLAGS = $(PLUGIN_CPPFLAGS) -D_GNU_SOURCE
 modules_upload_so_CFLAGS = $(PLUGIN_CFLAGS)
 modules_upload_so_LDFLAGS = $(PLUGIN_LINK)

@@ -48,7 +48,7 @@ static enum verdict judge(const struct walk *w, const struct upload_found *f, co
 	if (f->is_part)
 		return is_idle ? UNFINISHED : KEEP;
 	if (row != NULL)
-		return row->expires_ms != 0 && row->expires_ms <= now ? EXPIRED : KEEP;
+		return upload_has_expired(row) ? EXPIRED : KEEP;
 	if ((r = upload_is_removed(w->st, f)) < 0)
 		w->job->error = -MK_EAGAIN;
 	if (r != 0)
@@ -70,6 +70,12 @@ static bool delete_file(const struct walk *w, const char *name)
 	return false;
 }
 
+/* While another node may have a copy, the row tells it of the expiry. */
+static bool was_last_copy(const struct walk *w, const struct upload_found *f)
+{
+	return w->files != NULL || upload_drop_copies(w->inst, w->st, f, &(bool){ false });
+}
+
 static void visit(const struct walk *w, const struct upload_found *f, const struct upload_file *row)
 {
 	struct upload_cleaning *job = w->job;
@@ -85,8 +91,8 @@ static void visit(const struct walk *w, const struct upload_found *f, const stru
 	if (!is_deleted)
 		job->unknown += v == UNKNOWN;
 	else if (v == IS_REMOVED)
-		upload_end_removal(w->st, f);
-	else if (row != NULL && (v == EXPIRED || !row->is_whole))
+		upload_end_removal(w->inst, w->st, f, w->files != NULL);
+	else if (row != NULL && (!row->is_whole || (v == EXPIRED && was_last_copy(w, f))))
 		upload_delete_row(w->st, f->domain, f->id);
 }
 
@@ -290,7 +296,8 @@ int upload_clean_start(struct mk_inst *i)
 
 	if ((r = mk_every(i, UPLOAD_CLEAN_MS, renew_marker)) < 0 ||
 		(r = mk_every(i, UPLOAD_CLEAN_MS, clean_next_part)) < 0 ||
-		(r = mk_cluster_every(i, UPLOAD_CLEAN_MS, upload_apply_lowered)) < 0)
+		(r = mk_cluster_every(i, UPLOAD_CLEAN_MS, upload_apply_lowered)) < 0 ||
+		(r = mk_cluster_every(i, UPLOAD_PARTS * UPLOAD_CLEAN_MS, upload_expire_notes)) < 0)
 		return r;
 	return mk_cluster_every(i, UPLOAD_PARTS * UPLOAD_CLEAN_MS, expire_rows);
 }

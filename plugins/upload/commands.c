@@ -90,7 +90,7 @@ static int run_remove(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	if (r == 0)
 		r = upload_remove(i, st, f.domain, f.id, false);
 	if (r > 0)
-		mk_cmd_warn(c, "the removal is stored, but this node can't delete the file's content now");
+		mk_cmd_warn(c, "the removal is stored, but not all of the file's content can be deleted now");
 	if (r == -MK_ENOENT)
 		return mk_cmd_fail(c, r, "there is no such file any more");
 	return r < 0 ? cmd_no_storage(c) : 0;

@@ -1,8 +1,8 @@
 /*
  * upload/get.c - serves downloads
  *
- * Jobs read it piece by piece; the next one when the client has taken the last. If another node of
- * the cluster has the bytes, it is asked for each piece instead. An external store is read in
+ * Jobs read it piece by piece; the next one when the client has taken the last. If only other nodes of
+ * the cluster have the bytes, they are asked for each piece instead. An external store is read in
  * larger pieces, as each request to it takes time and may cost money. All but the jobs runs on the
  * connection's worker.
  */
@@ -15,7 +15,6 @@
 #include "../lib/cluster-nodes/cluster_nodes.h"
 #include "../lib/text/encode.h"
 
-#define FAR_MS 20000                   /* for a piece from another node     */
 #define READ_AHEAD (INT64_C(8) << 20)  /* a piece from outside, at most     */
 #define READ_AHEAD_ALL (INT64_C(64) << 20)
 
@@ -31,7 +30,8 @@ struct get {
 	int64_t id;
 	struct upload_file file;
 	struct upload_bytes bytes;     /* nowhere: another node has it          */
-	int node;
+	int named, node;               /* the one in the row; the one to ask    */
+	bool may_be_elsewhere;         /* on a node that does not answer        */
 	int64_t from, at, end;         /* of the bytes wanted                   */
 	enum upload_range range;
 	char *piece;
@@ -88,22 +88,30 @@ static void missing(struct get *g)
 	g->status = 404;
 }
 
-/* Neither our folder nor the store outside has the file, but the node that received it may. */
-static void find_node(struct get *g, bool has_store)
+/* No node has sent the piece. */
+static void give_up(struct get *g)
 {
-	char here[MK_CLUSTER_NAME];
-
-	mk_cluster_name(MK_CLUSTER_HERE, here);
-	g->node = other_node_named(g->file.node);
-	if (g->node != MK_CLUSTER_NONE)
-		return;
-	if (has_store || *here == '\0' || strcmp(here, g->file.node) == 0) {
+	if (!g->may_be_elsewhere) {
 		missing(g);
 		return;
 	}
 	mk_log(g->inst, MK_WARN, "the node that has an uploaded file is away", "node=%s file=%016llx",
 		g->file.node, (unsigned long long)g->id);
 	g->status = 503;
+}
+
+/* Neither our folder nor the store outside has the file, but another node may. */
+static void find_node(struct get *g, bool has_store)
+{
+	char here[MK_CLUSTER_NAME];
+
+	mk_cluster_name(MK_CLUSTER_HERE, here);
+	g->node = g->named = other_node_named(g->file.node);
+	if (g->node != MK_CLUSTER_NONE)
+		return;
+	g->may_be_elsewhere = !has_store && *here != '\0' && strcmp(here, g->file.node) != 0;
+	if ((g->node = upload_next_source(g->named, g->named)) == MK_CLUSTER_NONE)
+		give_up(g);
 }
 
 /* Reads the first piece, or finds the node that has it. */
@@ -232,7 +240,7 @@ static void has_read(struct mk_inst *, void *data)
 	push(g);
 }
 
-static void has_come(struct mk_inst *i, const struct mk_cluster_reply *replies, size_t n, void *data)
+static void has_come(struct mk_inst *, const struct mk_cluster_reply *replies, size_t n, void *data)
 {
 	struct get *g = data;
 
@@ -243,16 +251,34 @@ static void has_come(struct mk_inst *i, const struct mk_cluster_reply *replies, 
 		if (g->n != 0)
 			memcpy(g->piece, replies->bytes.p, g->n);
 	}
-	if (replies != NULL && n == 1 && replies->err == -MK_ENOENT) {
-		missing(g);
-	} else if (g->n == 0) {
-		mk_log(i, MK_WARN, "another node did not send a part of an upload", "node=%s", g->file.node);
-		g->status = 503;
+	if (g->n == 0) {
+		g->may_be_elsewhere |= replies == NULL || n != 1 || replies->err != -MK_ENOENT;
+		g->node = upload_next_source(g->named, g->node);
+		if (replies != NULL && !g->is_lost && g->node != MK_CLUSTER_NONE) {
+			next(g);
+			return;
+		}
+		give_up(g);
 	}
 	if (g->has_begun)
 		push(g);
 	else
 		respond(g);
+}
+
+struct mk_jid *upload_read_request(struct mk_arena *a, const struct upload_file *f, int node, int64_t at,
+	size_t max, struct mk_cluster_msg *out)
+{
+	const bool is_account = *f->user != '\0' && *f->user != UPLOAD_COMPONENT;
+	const char *address = is_account ? mk_arena_printf(a, "%s@%s", f->user, f->domain) : f->domain;
+	struct mk_jid *owner;
+
+	if (mk_jid_parsez(address, &owner) < 0)
+		return NULL;
+	*out = (struct mk_cluster_msg){ .size = sizeof *out, .version = 1, .name = "read", .node = node,
+		.about = owner, .bytes = mk_strz(mk_arena_printf(a, "%lld %lld %zu%s", (long long)f->id,
+			(long long)at, max, is_account ? "" : f->user)) };
+	return owner;
 }
 
 static void next(struct get *g)
@@ -263,19 +289,14 @@ static void next(struct get *g)
 		mk_job(g->inst, read_piece, has_read, g);
 		return;
 	}
-	struct mk_jid *owner;
-	struct mk_arena *a = mk_turn_arena();
-	bool is_account = *g->file.user != '\0' && *g->file.user != UPLOAD_COMPONENT;
-	const char *address = is_account ? mk_arena_printf(a, "%s@%s", g->file.user, g->domain) : g->domain;
-	if (mk_jid_parsez(address, &owner) < 0) {
+	struct mk_cluster_msg m;
+	struct mk_jid *owner = upload_read_request(mk_turn_arena(), &g->file, g->node, g->at,
+		piece_max(g) < UPLOAD_PIECE ? piece_max(g) : UPLOAD_PIECE, &m);
+
+	if (owner == NULL)
 		has_come(g->inst, NULL, 0, g);
-		return;
-	}
-	size_t max = piece_max(g) < UPLOAD_PIECE ? piece_max(g) : UPLOAD_PIECE;
-	const struct mk_cluster_msg m = { .size = sizeof m, .version = 1, .name = "read", .node = g->node,
-		.about = owner, .bytes = mk_strz(mk_arena_printf(a, "%lld %lld %zu%s", (long long)g->id,
-			(long long)g->at, max, is_account ? "" : g->file.user)) };
-	mk_cluster_ask(g->inst, &m, FAR_MS, has_come, g);
+	else
+		mk_cluster_ask(g->inst, &m, UPLOAD_FAR_MS, has_come, g);
 	mk_jid_unref(&owner);
 }
 
@@ -491,7 +512,7 @@ static void on_read(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk
 	job->owner = mk_jid_ref(m->about);
 	if (component != NULL)
 		job->component = mk_strndup(component, m->bytes.n - numbers.n);
-	mk_job(i, far_read, far_done, job);
+	mk_job_in(i, upload_peers(i)->answering.pool, far_read, far_done, job);
 }
 
 static void far_forget(struct mk_inst *i, struct mk_store *st, void *data)
@@ -525,7 +546,7 @@ void upload_forget(struct mk_inst *i, const struct mk_jid *user)
 
 int upload_far_start(struct mk_inst *i)
 {
-	int r = mk_cluster_handle(i, "read", 1, on_read);
+	int r = is_in_cluster() ? mk_cluster_handle(i, "read", 1, on_read) : 0;
 
 	return r < 0 ? r : mk_cluster_handle(i, "forget", 1, on_forget);
 }

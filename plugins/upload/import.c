@@ -193,9 +193,10 @@ static int store_chunk(struct mk_inst *i, struct mk_store *st, const struct chun
 	if (r < 0)
 		return r;
 	r = write_chunk(i, fd, c);
-	if (r == 0 && is_last(c))
-		return upload_finish(i, st, s, fd);
-	close(fd);
+	if (r < 0 || !is_last(c))
+		close(fd);
+	else if ((r = upload_finish(i, st, s, fd)) == 0)
+		upload_note_one_copy(i);
 	return r;
 }
 

@@ -65,6 +65,33 @@ int upload_path_read(struct mk_arena *a, const uint8_t secret[UPLOAD_SECRET], co
 	return 0;
 }
 
+/* The length of the start of p with so many slashes; 0 if there is none. */
+static size_t through_slashes(const char *p, const char *end, unsigned slashes)
+{
+	for (const char *c = p; c < end && (unsigned char)*c > ' '; c++)
+		if (*c == '/' && --slashes == 0)
+			return (size_t)(c + 1 - p);
+	return 0;
+}
+
+struct mk_str upload_link_next(struct mk_str *text)
+{
+	static const char own[] = UPLOAD_PATH, direct[] = "/" UPLOAD_DIRECT;
+
+	for (const char *p; text->n != 0 && (p = memchr(text->p, '/', text->n)) != NULL;) {
+		const char *end = text->p + text->n;
+		const size_t rest = (size_t)(end - p);
+		const bool is_direct = rest >= strlen(direct) && memcmp(p, direct, strlen(direct)) == 0;
+		size_t n;
+
+		*text = (struct mk_str){ p + 1, rest - 1 };
+		if ((is_direct || (rest >= strlen(own) && memcmp(p, own, strlen(own)) == 0)) &&
+		    (n = through_slashes(p + is_direct, end, 4)) != 0)
+			return (struct mk_str){ p + is_direct, n };
+	}
+	return MK_STR_NONE;
+}
+
 /* ---- escapes --------------------------------------------------------------------------- */
 
 const char *upload_unescape(struct mk_arena *a, struct mk_str s, char plus)

@@ -11,6 +11,8 @@
 
 #include <meerkat/types.h>
 
+#define UPLOAD_PATH "/upload/"
+#define UPLOAD_DIRECT "direct/"        /* how the names of direct files in the bucket begin */
 #define UPLOAD_SECRET 32
 #define UPLOAD_KEY 49                  /* characters, with the NUL          */
 #define UPLOAD_NAME_MAX 255
@@ -38,6 +40,10 @@ void upload_key_write(const uint8_t secret[UPLOAD_SECRET], const char *domain, i
 /* Parses an unescaped DOMAIN/KEY/NAME. Returns 0, or -MK_EPERM if we never issued this path. */
 int upload_path_read(struct mk_arena *a, const uint8_t secret[UPLOAD_SECRET], const char *path,
 	const char **domain_out, int64_t *id_out, const char **name_out);
+
+/* Finds the next thing in a text that may be a link to a file, and moves *text into it. Returns it from
+ * UPLOAD_PATH or UPLOAD_DIRECT to the slash before the file's name, still escaped. n 0: there is none. */
+struct mk_str upload_link_next(struct mk_str *text);
 
 /* Write and parse a slot's query string. -MK_EPERM: it is not signed, or was for another file. */
 const char *upload_slot_write(struct mk_arena *a, const uint8_t secret[UPLOAD_SECRET],

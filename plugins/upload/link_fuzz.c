@@ -33,6 +33,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
 		upload_key_write(secret, domain, id, key);
 		assert(strstr(path, key) != NULL);
 	}
+	for (struct mk_str text = { (const char *)p, n }, link; (link = upload_link_next(&text)).n != 0;)
+		assert(link.p + link.n <= (const char *)p + n && link.p[link.n - 1] == '/');
 	if (upload_slot_read(a, secret, secret, path, query, &s) == 0)
 		assert(s.size > 0 && s.user != NULL && s.type != NULL);
 	if (upload_range_read(range, 1000, &from, &length) == UPLOAD_PART)

@@ -1,75 +1,62 @@
 /*
- * upload/nodes.c - files that are in the folder of only one node: warnings, `upload adopt`, and lost files
+ * upload/nodes.c - files with one copy or none: `check`, drains, backups, `upload adopt`, and lost files
  *
- * A row names the node from which the others fetch the file. The operator copies the folder of a node that
- * leaves, and the command then changes the rows. Jobs only.
+ * Jobs only.
  */
 #include "upload.h"
 
 #include <errno.h>
+#include <fcntl.h>
+#include <meerkat/backend.h>
 #include <meerkat/copies.h>
 #include <meerkat/svc/node-data.h>
 #include <poll.h>
+#include <stdlib.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "../lib/cluster-nodes/cluster_nodes.h"
 #include "../lib/command-results/command_results.h"
 
-#define ADVICE \
-	"copy the content of its upload folder to a node that stays, and run 'meerkatctl upload adopt' there"
-
-/* Whether downloads of the file depend on the node in its row. */
-static bool is_served(const struct upload_file *f)
-{
-	return f->is_whole && f->object == NULL && (f->expires_ms == 0 || f->expires_ms > mk_wall_ms());
-}
-
-/* A copy that is still being written is shorter. */
-static bool is_in_folder(struct mk_inst *i, struct mk_store *st, const struct upload_file *f)
-{
-	struct stat file;
-
-	return stat(upload_path(i, mk_store_arena(st), f->domain, f->user, f->id), &file) == 0 &&
-		file.st_size == f->size;
-}
-
-static struct mk_cursor brief_walk(void)
-{
-	return (struct mk_cursor){ .table = &upload_table,
-		.first_page = 1000,
-		.until = mk_now_usec() + MK_SEARCH_USEC };
-}
-
-/* ---- files that this node has lost ---- */
-
 enum { LIST_MAX = 1000, DELETION_MS = 2000, PAUSE_MS = 100 };
+#define CHECK_USEC (4 * MK_SEARCH_USEC)
 
-static bool is_other_instance(struct mk_inst *giver, const void *, void *arg)
+/* A row does not tell whether its file is in the bucket. */
+static bool has_bucket(struct mk_inst *i)
 {
-	struct mk_inst **sought = arg;
+	struct mk_inst *giver;
 
-	if (giver == *sought)
-		*sought = NULL;
-	return *sought != NULL;
+	return upload_bucket(i, &giver) != NULL;
 }
 
-/* Unlike upload_has_domain, this also holds for a disabled domain. */
-static bool keeps_domain(struct mk_inst *i, const char *domain)
+static bool is_up(const char *node)
 {
-	mk_service_each_stored(mk_strz(domain), MK_NODE_DATA, 1, is_other_instance, (void *)&i);
-	return i == NULL;
+	char here[MK_CLUSTER_NAME];
+
+	mk_cluster_name(MK_CLUSTER_HERE, here);
+	return mk_streq(node, here) || other_node_named(node) != MK_CLUSTER_NONE;
 }
 
-/* 1, 0 or an error. A deletion takes the bytes before the row, so the row gets wait_ms to go too. */
-static int is_missing(struct mk_inst *i, struct mk_store *st, const struct upload_file *f, int wait_ms)
+/* ---- files that no node has ---- */
+
+struct losses {
+	int64_t n;
+	const struct mk_backup_files *backup;
+	struct mk_cmd *cmd;
+	int members;
+};
+
+/* For a file that was not found: 1, 0 or an error. A deletion takes the bytes before the row, so the row gets
+ * some time to go too. After one loss, the verdict is certain. */
+static int is_missing(struct mk_inst *i, struct mk_store *st, const struct upload_file *f,
+	const struct losses *losses)
 {
 	struct mk_arena *a = mk_store_arena(st);
+	int wait_ms = losses->n == 0 ? DELETION_MS : 0, r;
 	struct upload_file now;
-	struct stat file;
-	int r;
 
-	if (stat(upload_path(i, a, f->domain, f->user, f->id), &file) == 0 ||
-		(errno != ENOENT && errno != ENOTDIR) || !keeps_domain(i, f->domain))
+	if (access(upload_path(i, a, f->domain, f->user, f->id), F_OK) == 0 ||
+		(errno != ENOENT && errno != ENOTDIR))
 		return 0;
 	/* An imported file has no time in its id. Its row goes with its account, like any other. */
 	const struct upload_found found = { .domain = f->domain,
@@ -77,13 +64,63 @@ static int is_missing(struct mk_inst *i, struct mk_store *st, const struct uploa
 		.id = f->id };
 	if (f->id > 0 && (r = upload_is_removed(st, &found)) != 0)
 		return r < 0 ? r : 0;
-	for (; (r = upload_find(st, a, f->domain, f->id, &now)) == 0 && is_served(&now);
+	for (; (r = upload_find(st, a, f->domain, f->id, &now)) == 0 && upload_is_served(&now);
 		wait_ms -= PAUSE_MS) {
 		if (wait_ms <= 0)
 			return 1;
 		poll(NULL, 0, PAUSE_MS);
 	}
 	return r == -MK_ENOENT ? 0 : r;
+}
+
+/* By way of a temporary file, so that the backup never has a part of one. -MK_ENOENT: no node sends it. */
+static int add_from_peer(struct mk_inst *i, struct mk_arena *a, const struct upload_held *h,
+	const struct mk_backup_files *backup)
+{
+	const struct upload_file *f = &h->file;
+	char *temporary = mk_arena_printf(a, "%s/upload-XXXXXX", mk_data_dir());
+	const int fd = mkostemp(temporary, O_CLOEXEC);
+
+	if (fd < 0)
+		return upload_io_error(i, "a copy of an upload can't be written", temporary);
+	unlink(temporary);
+	fchmod(fd, 0640);
+	int r = upload_fetch(i, f, h->holder != MK_CLUSTER_NONE ? h->holder : other_node_named(f->node), fd);
+
+	if (r == 0)
+		r = backup->add(backup, upload_root(i, a), upload_path(i, a, f->domain, f->user, f->id), fd);
+	close(fd);
+	return r;
+}
+
+static int save_file(struct mk_inst *i, struct mk_store *st, const struct upload_held *h, void *arg)
+{
+	struct losses *losses = arg;
+	int r = h->is_here ? 0 : -MK_ENOENT;
+
+	/* An older node does not tell what it has, but sends it. */
+	if (r < 0 && (h->copies != 0 || !h->is_certain))
+		r = add_from_peer(i, mk_store_arena(st), h, losses->backup);
+	if (r == -MK_ENOENT && (r = is_missing(i, st, &h->file, losses)) > 0)
+		losses->n++;
+	return r < 0 ? r : 0;
+}
+
+static const char *save(struct mk_inst *i, struct mk_store *st, const struct mk_backup_files *backup)
+{
+	struct losses losses = { .backup = backup };
+	struct mk_arena *a = mk_store_arena(st);
+
+	if (!has_bucket(i) && upload_survey(i, st, &(struct mk_cursor){ 0 }, save_file, &losses) < 0)
+		return "any uploads that this node's folder lacks, which could not be listed or fetched";
+	if (losses.n == 0)
+		return NULL;
+	return mk_arena_printf(a,
+		"%lld uploaded file%s missing from %s%s (%smount its disk, or see "
+		"'meerkatctl upload remove-missing --dry-run')",
+		(long long)losses.n, losses.n == 1 ? "" : "s", upload_root(i, a),
+		is_in_cluster() ? " on all nodes that are up" : "",
+		is_in_cluster() ? "start the others, " : "");
 }
 
 static void show_file(struct mk_cmd *cmd, struct mk_arena *a, const struct upload_file *f)
@@ -97,64 +134,44 @@ static void show_file(struct mk_cmd *cmd, struct mk_arena *a, const struct uploa
 	mk_cmd_str(cmd, "name", f->name);
 }
 
-/* Returns their number, or an error. With the command `upload remove-missing`, it also does its work. */
-static int64_t walk_missing(struct mk_inst *i, struct mk_store *st, struct mk_cmd *cmd)
+/* -MK_ECONFLICT: a node that is away may have the file. */
+static int forget_if_missing(struct mk_inst *i, struct mk_store *st, const struct upload_held *h, void *arg)
 {
-	struct mk_cursor c = { .table = &upload_table, .first_page = 1000 };
-	char here[MK_CLUSTER_NAME];
-	struct mk_inst *giver;
-	int64_t n = 0;
+	struct losses *losses = arg;
+	int r = h->copies == 0 ? is_missing(i, st, &h->file, losses) : 0;
 
-	/* A row does not tell whether its file is in the bucket. */
-	if (upload_bucket(i, &giver) != NULL)
-		return 0;
-	mk_cluster_name(MK_CLUSTER_HERE, here);
-	MK_EACH_ROW(row, st, &c) {
-		struct upload_file f;
-
-		upload_read_row(mk_store_arena(st), row->v, &f);
-		if (!is_served(&f) || !mk_streq(f.node, here))
-			continue;
-		/* After one loss, the verdict is certain. */
-		int r = is_missing(i, st, &f, n == 0 ? DELETION_MS : 0);
-		if (r < 0)
-			return r;
-		n += r;
-		if (r == 0 || cmd == NULL)
-			continue;
-		/* No removal is stored, so that bytes which turn up again are not deleted. */
-		if (!mk_cmd_is_dry_run(cmd) && (r = upload_delete_row(st, f.domain, f.id)) < 0 &&
-			r != -MK_ENOENT)
-			return r;
-		if (n <= LIST_MAX)
-			show_file(cmd, mk_store_arena(st), &f);
-	}
-	return c.status == MK_STORE_OK ? n : -MK_EIO;
-}
-
-static const char *missing(struct mk_inst *i, struct mk_store *st)
-{
-	const int64_t n = walk_missing(i, st, NULL);
-	struct mk_arena *a = mk_store_arena(st);
-
-	if (n <= 0)
-		return n == 0 ? NULL : "any missing uploads, whose list could not be read";
-	return mk_arena_printf(a,
-		"%lld uploaded file%s missing from %s (mount its disk, or see "
-		"'meerkatctl upload remove-missing --dry-run')",
-		(long long)n, n == 1 ? "" : "s", upload_root(i, a));
+	if (r <= 0)
+		return r;
+	if (!h->is_certain || h->nodes != losses->members)
+		return -MK_ECONFLICT;
+	/* No removal is stored, so that bytes which turn up again are not deleted. */
+	if (!mk_cmd_flag(losses->cmd, "dry-run") &&
+		(r = upload_delete_row(st, h->file.domain, h->file.id)) < 0 && r != -MK_ENOENT)
+		return r;
+	if (++losses->n <= LIST_MAX)
+		show_file(losses->cmd, mk_store_arena(st), &h->file);
+	return 0;
 }
 
 static int run_remove_missing(struct mk_inst *i, struct mk_cmd *cmd, struct mk_store *st)
 {
-	const int64_t n = walk_missing(i, st, cmd);
+	struct losses losses = { .cmd = cmd, .members = is_in_cluster() ? mk_cluster_count_members(st) : 1 };
+	int r = losses.members;
 
-	if (n < 0)
+	if (r >= 0 && !has_bucket(i))
+		r = upload_survey(i, st, &(struct mk_cursor){ 0 }, forget_if_missing, &losses);
+	if (r == -MK_ECONFLICT)
+		return mk_cmd_fail(cmd, r,
+			"a node that is away or older may have the missing files; start or upgrade it, "
+			"or run 'meerkatctl cluster forget NODE' if it is gone for good");
+	if (r < 0)
 		return cmd_no_storage(cmd);
-	if (n == 0)
+	if (losses.n == 0)
 		mk_cmd_none(cmd, "no missing files were found");
-	if (n > LIST_MAX)
-		mk_cmd_warn(cmd, "only %d of the %lld files are listed", LIST_MAX, (long long)n);
+	else
+		mk_cmd_is_dry_run(cmd);
+	if (losses.n > LIST_MAX)
+		mk_cmd_warn(cmd, "only %d of the %lld files are listed", LIST_MAX, (long long)losses.n);
 	upload_count_total(i, st);
 	return 0;
 }
@@ -169,7 +186,7 @@ const struct mk_command upload_remove_missing_command = {
 	.name = "upload remove-missing",
 	.rest = "DELETE /uploads/missing",
 	.place = MK_CMD_HERE,
-	.doc = "Makes the database forget the files that this node's folder has lost for good.",
+	.doc = "Makes the database forget the files that the folders of all nodes have lost for good.",
 	.args = remove_missing_args,
 	.run = run_remove_missing,
 	.result = "[id, owner, name]",
@@ -177,105 +194,124 @@ const struct mk_command upload_remove_missing_command = {
 
 /* ---- before a node leaves ---- */
 
+static int find_only_copy(struct mk_inst *, struct mk_store *, const struct upload_held *h, void *)
+{
+	return h->is_here && h->copies == 1;
+}
+
 static const char *warning(struct mk_inst *i, struct mk_store *st)
 {
-	struct mk_cursor c = brief_walk();
-	char here[MK_CLUSTER_NAME];
+	struct mk_cursor c = { .until = mk_now_usec() + MK_SEARCH_USEC };
 
-	mk_cluster_name(MK_CLUSTER_HERE, here);
-	MK_EACH_ROW(row, st, &c) {
-		struct upload_file f;
-
-		upload_read_row(mk_store_arena(st), row->v, &f);
-		if (is_served(&f) && (mk_streq(f.node, here) || *f.node == '\0') && is_in_folder(i, st, &f))
-			return "this node has uploaded files. If it leaves for good, and the others don't "
-			       "share its folder, " ADVICE;
-	}
-	return NULL;
+	if (upload_survey(i, st, &c, find_only_copy, NULL) != 1)
+		return NULL;
+	if (has_bucket(i))
+		return "only this node has some files from before S3. If it leaves for good, copy the "
+		       "content of its upload folder to a node that stays, and run 'meerkatctl upload adopt' "
+		       "there";
+	return "this node has the only copy of some uploaded files. If it leaves for good, keep it running "
+	       "until 'meerkatctl check' counts no file with one copy";
 }
 
 int upload_nodes_start(struct mk_inst *i)
 {
-	static const struct mk_node_data_svc service = { sizeof service, warning, missing };
+	static const struct mk_node_data_svc service = { .size = sizeof service,
+		.warning = warning,
+		.save = save };
 
 	return mk_service_offer(i, MK_NODE_DATA, 1, &service);
 }
 
-/* ---- afterwards ---- */
+/* ---- the count ---- */
+
+struct census {
+	struct mk_arena *arena;
+	uintmax_t files, single, away, lost;
+	const char *gone; /* the node of the first file that is away */
+};
+
+static int count_file(struct mk_inst *, struct mk_store *, const struct upload_held *h, void *arg)
+{
+	struct census *x = arg;
+
+	x->files++;
+	if (h->copies == 1 || (h->copies == 0 && !h->is_certain && is_up(h->file.node)))
+		x->single++;
+	else if (h->copies == 0 && (*h->file.node == '\0' || is_up(h->file.node)))
+		x->lost++;
+	else if (h->copies == 0 && x->away++ == 0)
+		x->gone = mk_arena_strdup(x->arena, h->file.node);
+	return 0;
+}
 
 void upload_check_nodes(struct mk_inst *i, struct mk_check *check, struct mk_store *st)
 {
-	struct mk_cursor c = brief_walk();
-	char here[MK_CLUSTER_NAME];
-	const char *gone = NULL;
-	struct mk_inst *giver;
-	uint64_t n = 0;
+	struct mk_cursor c = { .until = mk_now_usec() + CHECK_USEC };
+	struct census x = { .arena = mk_check_arena(check) };
+	const char *type = mk_inst_type(i);
 
-	/* A row does not tell whether its file is in the bucket. */
-	mk_cluster_name(MK_CLUSTER_HERE, here);
-	if (*here == '\0' || upload_bucket(i, &giver) != NULL)
+	if (!is_in_cluster() || has_bucket(i))
 		return;
-	MK_EACH_ROW(row, st, &c) {
-		struct upload_file f;
+	const bool is_whole = upload_survey(i, st, &c, count_file, &x) == 0;
+	const char *bound = is_whole ? "" : "at least ";
 
-		upload_read_row(mk_store_arena(st), row->v, &f);
-		if (!is_served(&f) || mk_streq(f.node, here) || (gone != NULL && !mk_streq(f.node, gone)) ||
-			other_node_named(f.node) != MK_CLUSTER_NONE || !upload_has_domain(i, f.domain) ||
-			is_in_folder(i, st, &f))
-			continue;
-		if (n++ == 0)
-			gone = mk_arena_strdup(mk_check_arena(check), f.node);
-	}
-	const char *bound = c.status != MK_STORE_OK ? "at least " : "";
-	if (gone != NULL && *gone == '\0')
-		mk_check_report(check, MK_CHECK_WARNING, "upload", mk_inst_type(i),
-			"run 'meerkatctl upload adopt' on the node that was the single server",
-			"this node can't serve %s%ju of the files, which are older than the cluster", bound,
-			(uintmax_t)n);
-	else if (gone != NULL)
-		mk_check_report(check, MK_CHECK_WARNING, "upload", mk_inst_type(i),
-			"start that node, or " ADVICE
-			"; if the folder is lost, add --lost and the node's name",
-			"node %s is away, and has the only copy of %s%ju of the files", gone, bound,
-			(uintmax_t)n);
-	else if (c.has_timed_out)
-		mk_check_report(check, MK_CHECK_SKIPPED, "upload", mk_inst_type(i), NULL,
-			"there are too many files to see whether each has a node that is up");
+	if (x.away != 0)
+		mk_check_report(check, MK_CHECK_WARNING, "upload", type,
+			"start it; if its disk is lost, run 'meerkatctl cluster forget NODE', and see "
+			"'meerkatctl upload remove-missing --dry-run'",
+			"node %s is away, and has the only copy of %s%ju of the files", x.gone, bound,
+			x.away);
+	if (x.lost != 0)
+		mk_check_report(check, MK_CHECK_WARNING, "upload", type,
+			"start all nodes, or see 'meerkatctl upload remove-missing --dry-run'",
+			"no node that is up has %s%ju of the files", bound, x.lost);
+	if (x.single != 0)
+		mk_check_report(check, MK_CHECK_WARNING, "upload", type,
+			"remove no node yet. Copies are made when all nodes are upgraded, and another one "
+			"is up whose disk is less than 80% full",
+			"files with one copy: %s%ju of %ju", bound, x.single, x.files);
+	else if (!is_whole)
+		mk_check_report(check, MK_CHECK_SKIPPED, "upload", type, NULL,
+			"the copies of only %ju files could be counted in time", x.files);
+	else if (x.files != 0 && x.away == 0 && x.lost == 0)
+		mk_check_report(check, MK_CHECK_OK, "upload", type, NULL, "files with one copy: 0 of %ju",
+			x.files);
 }
 
-/* ---- the command ---- */
+/* ---- files that were copied by hand ---- */
+
+struct adoption {
+	char here[MK_CLUSTER_NAME];
+	const char *lost;
+	int64_t adopted, given_up;
+};
+
+static int adopt(struct mk_inst *, struct mk_store *st, const struct upload_held *h, void *arg)
+{
+	struct adoption *x = arg;
+
+	if (mk_streq(h->file.node, x->here) ||
+		(!h->is_here && (h->copies != 0 || !mk_streq(h->file.node, x->lost))))
+		return 0;
+	x->adopted += h->is_here;
+	x->given_up += !h->is_here;
+	return upload_set_node(st, h->row, x->here);
+}
 
 static int run_adopt(struct mk_inst *i, struct mk_cmd *cmd, struct mk_store *st)
 {
-	struct mk_cursor c = { .table = &upload_table, .first_page = 1000 };
-	const char *lost = mk_cmd_arg(cmd, "lost");
-	int64_t adopted = 0, given_up = 0;
-	char here[MK_CLUSTER_NAME];
-	int r = 0;
+	struct adoption x = { .lost = mk_cmd_arg(cmd, "lost") };
 
-	mk_cluster_name(MK_CLUSTER_HERE, here);
-	if (*here == '\0')
+	mk_cluster_name(MK_CLUSTER_HERE, x.here);
+	if (*x.here == '\0')
 		return mk_cmd_fail(cmd, -MK_EINVAL, "a single server serves all files in its folder anyway");
-	if (lost != NULL && (mk_streq(lost, here) || other_node_named(lost) != MK_CLUSTER_NONE))
-		return mk_cmd_fail(cmd, -MK_ECONFLICT, "node %s is up, so its files are not lost", lost);
-	MK_EACH_ROW(row, st, &c) {
-		struct upload_file f;
-
-		upload_read_row(mk_store_arena(st), row->v, &f);
-		if (!is_served(&f) || mk_streq(f.node, here))
-			continue;
-		const bool is_here = is_in_folder(i, st, &f);
-		if (!is_here && (lost == NULL || !mk_streq(f.node, lost)))
-			continue;
-		if ((r = upload_set_node(st, row, here)) < 0)
-			break;
-		adopted += is_here;
-		given_up += !is_here;
-	}
-	if (r < 0 || c.status != MK_STORE_OK)
+	if (x.lost != NULL && is_up(x.lost))
+		return mk_cmd_fail(cmd, -MK_ECONFLICT, "node %s is up, so its files are not lost", x.lost);
+	if (upload_survey(i, st, &(struct mk_cursor){ 0 }, adopt, &x) < 0)
 		return mk_cmd_fail(cmd, -MK_EAGAIN, "storage has not taken all changes; repeat the command");
-	mk_cmd_int(cmd, "adopted", adopted);
-	mk_cmd_int(cmd, "lost", given_up);
+	upload_note_one_copy(i);
+	mk_cmd_int(cmd, "adopted", x.adopted);
+	mk_cmd_int(cmd, "lost", x.given_up);
 	return 0;
 }
 

@@ -151,17 +151,20 @@ static void end(struct put *p)
 	upload_refuse(h, r, status, words_for(status));
 }
 
-static void abandoned(struct mk_inst *, void *data)
+static void ended(struct mk_inst *, void *data)
 {
 	end(data);
 }
 
-static void finished(struct mk_inst *, void *data)
+static void finished(struct mk_inst *i, void *data)
 {
 	struct put *p = data;
 
-	if (!p->has_run || p->err < 0)
-		p->status = p->err == -MK_EPERM ? 403 : p->err == UPLOAD_NO_ROOM ? 507 : 503;
+	if (p->has_run && p->err >= 0) {
+		upload_copy_new(i, &p->slot, ended, p);
+		return;
+	}
+	p->status = p->err == -MK_EPERM ? 403 : p->err == UPLOAD_NO_ROOM ? 507 : 503;
 	end(p);
 }
 
@@ -209,7 +212,7 @@ static void go_on(struct put *p)
 		if (p->status == 0)
 			p->status = 400;
 		if (p->fd >= 0)
-			run(p, abandon, abandoned);
+			run(p, abandon, ended);
 		else
 			end(p);
 		return;

@@ -3,8 +3,8 @@
  *
  * The bytes may be on a node that is down, on a disk that is not mounted, or in a bucket that fails or
  * belongs to another server. clean.c deletes them whenever they turn up. The removal of one file is stored
- * until then. That of an account stays as long as the core's record of it, so nobody has to know which
- * nodes may still return. Jobs only.
+ * until then, and until no member of the cluster has a copy. That of an account stays as long as the core's
+ * record of it, so nobody has to know which nodes may still return. Jobs only.
  */
 #include "upload.h"
 
@@ -17,6 +17,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
+
+#include "../lib/cluster-nodes/cluster_nodes.h"
 
 enum { BATCH = 100 };
 
@@ -95,18 +97,31 @@ int upload_is_removed(struct mk_store *st, const struct upload_found *f)
 	return is_domain_erased(st, f->domain, made);
 }
 
-void upload_end_removal(struct mk_store *st, const struct upload_found *f)
+static void forget_removal(struct mk_store *st, const struct upload_found *f)
 {
 	const struct mk_value key[] = { mk_textz("*"), file_subject(st, f->domain, f->id) };
 
 	mk_delete(st, &upload_removal_table, key);
 }
 
+void upload_end_removal(struct mk_inst *i, struct mk_store *st, const struct upload_found *f,
+	bool is_in_bucket)
+{
+	const struct mk_value key[] = { mk_textz("*"), file_subject(st, f->domain, f->id) };
+	struct mk_row row;
+
+	/* It may have been removed with its account. */
+	if (mk_get(st, &upload_removal_table, key, &row) == MK_STORE_OK &&
+		(is_in_bucket || upload_drop_copies(i, st, f, &(bool){ false })))
+		forget_removal(st, f);
+}
+
 static int forget_guest(struct mk_inst *, struct mk_store *st, const struct mk_jid *user)
 {
 	struct mk_arena *a = mk_store_arena(st);
-	const struct mk_value key[] = { mk_textz("*"), user_subject(st, mk_str_copy(a, mk_jid_domain(user)).p,
-		upload_hash(a, mk_str_copy(a, mk_jid_local(user)).p)) };
+	const struct mk_value key[] = { mk_textz("*"),
+		user_subject(st, mk_str_copy(a, mk_jid_domain(user)).p,
+			upload_hash(a, mk_str_copy(a, mk_jid_local(user)).p)) };
 
 	return mk_store_failure(mk_delete(st, &upload_removal_table, key));
 }
@@ -116,7 +131,7 @@ const struct mk_guests_svc upload_guests = { .size = sizeof upload_guests, .forg
 /* ---- one file ---- */
 
 /* Returns whether the bytes are gone for certain. A bucket also confirms the deletion of what it lacks. */
-static bool delete_bytes(struct mk_inst *i, struct mk_store *st, const struct upload_file *f, bool is_test)
+static bool delete_object(struct mk_inst *i, struct mk_store *st, const struct upload_file *f, bool is_test)
 {
 	struct mk_arena *a = mk_store_arena(st);
 	const char *object = f->object != NULL ? f->object : upload_object(a, f->domain, f->user, f->id);
@@ -126,8 +141,6 @@ static bool delete_bytes(struct mk_inst *i, struct mk_store *st, const struct up
 	size_t n;
 	int r;
 
-	if (f->object == NULL && unlink(upload_path(i, a, f->domain, f->user, f->id)) == 0)
-		return true;
 	if (files == NULL || (!is_test && upload_own_bucket(i, st, UPLOAD_ASK) < 0))
 		return false;
 	if ((r = files->get(giver, object, 0, start, sizeof start, &n)) == 0)
@@ -143,13 +156,22 @@ int upload_remove(struct mk_inst *i, struct mk_store *st, const char *domain, in
 
 	if (r < 0)
 		return r;
-	const bool is_gone = delete_bytes(i, st, &f, is_test);
+	struct mk_arena *a = mk_store_arena(st);
+	const bool was_here = f.object == NULL && unlink(upload_path(i, a, domain, f.user, id)) == 0;
+	bool is_gone = was_here || delete_object(i, st, &f, is_test);
+	const bool may_have_copies = is_in_cluster() && f.object == NULL && (was_here || !is_gone);
 	/* The bucket takes the file again for as long as its slot lasts. */
 	const bool may_return = f.object != NULL && !is_test && f.id >= mk_retention_uid(UPLOAD_SLOT_MAX_MS);
-	if ((!is_gone || may_return) && (r = store_file_removal(st, &f)) < 0)
+	if ((!is_gone || may_return || may_have_copies) && (r = store_file_removal(st, &f)) < 0)
 		return r;
-	r = upload_delete_row(st, domain, id);
-	return r < 0 ? r : !is_gone;
+	if ((r = upload_delete_row(st, domain, id)) < 0 || !may_have_copies)
+		return r < 0 ? r : !is_gone;
+	const struct upload_found found = { .domain = domain, .user_hash = upload_hash(a, f.user), .id = id };
+	/* A node that was away has no copy of a test. */
+	if ((!upload_drop_copies(i, st, &found, &is_gone) && !is_test) || !is_gone)
+		return 1;
+	forget_removal(st, &found);
+	return 0;
 }
 
 /* ---- all files of an account ---- */

@@ -34,15 +34,33 @@ static int refuse(struct mk_inst *i, const char *setting)
 
 /* ---- the disk ---- */
 
+/* The first upload creates the folder. Some network file systems report no size. */
+static bool measure_disk(struct mk_inst *i, struct mk_arena *a, struct statvfs *out)
+{
+	const char *root = upload_root(i, a);
+
+	return (statvfs(root, out) == 0 || statvfs(dirname(mk_arena_strdup(a, root)), out) == 0) &&
+		out->f_blocks != 0;
+}
+
+/* As df counts it. */
+bool upload_disk_is_crowded(struct mk_inst *i, struct mk_arena *a, int64_t size)
+{
+	struct statvfs fs;
+
+	if (!measure_disk(i, a, &fs))
+		return false;
+	const uint64_t used = (uint64_t)(fs.f_blocks - fs.f_bfree) * fs.f_frsize;
+
+	return used + (uint64_t)size > (used + (uint64_t)fs.f_bavail * fs.f_frsize) / 5 * 4;
+}
+
 bool upload_disk_has_room(struct mk_inst *i, struct mk_arena *a, int64_t size)
 {
 	const struct upload_conf *c = mk_inst_conf(i);
-	const char *root = upload_root(i, a);
 	struct statvfs fs;
 
-	/* The first upload creates the folder. Some network file systems report no size. */
-	if ((statvfs(root, &fs) < 0 && statvfs(dirname(mk_arena_strdup(a, root)), &fs) < 0) ||
-		fs.f_blocks == 0)
+	if (!measure_disk(i, a, &fs))
 		return true;
 	const uint64_t inodes = MIN(fs.f_files / RESERVE_SHARE, RESERVE_INODES);
 	uint64_t reserve = MIN((uint64_t)fs.f_blocks * fs.f_frsize / RESERVE_SHARE, RESERVE_BYTES);

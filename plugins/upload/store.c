@@ -33,7 +33,7 @@ static const struct mk_column columns[] = {
 	{ "size", MK_INT, 0 },
 	{ "expires", MK_INT, 0 },                  /* ms since 1970; 0 = never  */
 	{ "whole", MK_INT, 0 },
-	{ "node", MK_TEXT, 0 },                    /* that wrote it, or upload_file.object */
+	{ "node", MK_TEXT, 0 },                    /* that has it, or upload_file.object */
 	{ "message", MK_INT, MK_COL_NULL },        /* absent: kept; since version 2 */
 	{ 0 }
 };
@@ -144,7 +144,7 @@ static bool make_folder(const char *path)
 	return mkdir(path, 0750) == 0 ? mk_sync_name(path) == 0 : errno == EEXIST;
 }
 
-static bool make_folders(struct mk_inst *i, struct mk_arena *a, const char *domain, const char *user)
+bool upload_make_folders(struct mk_inst *i, struct mk_arena *a, const char *domain, const char *user)
 {
 	const char *path = upload_root(i, a);
 
@@ -176,6 +176,16 @@ void upload_read_row(struct mk_arena *a, const struct mk_value *v, struct upload
 		.message = v[F_MESSAGE].type != 0 ? v[F_MESSAGE].as.i : UPLOAD_KEPT,
 	};
 	out->object = is_direct(v) ? out->node : NULL;
+}
+
+bool upload_is_served(const struct upload_file *f)
+{
+	return f->is_whole && f->object == NULL && (f->expires_ms == 0 || f->expires_ms > mk_wall_ms());
+}
+
+bool upload_has_expired(const struct upload_file *f)
+{
+	return f->expires_ms != 0 && f->expires_ms <= mk_retention_ms();
 }
 
 int upload_find(struct mk_store *st, struct mk_arena *a, const char *domain, int64_t id,
@@ -472,7 +482,7 @@ static int create(struct mk_inst *i, struct mk_store *st, const struct upload_sl
 	const char *part = mk_arena_printf(a, "%s.part", upload_path(i, a, s->domain, s->user, s->id));
 	int fd, r;
 
-	if (!make_folders(i, a, s->domain, s->user))
+	if (!upload_make_folders(i, a, s->domain, s->user))
 		return upload_cannot_store(i, s, "a folder for uploads can't be made", part);
 	/* The row goes first: creating it gives the right to write the file. */
 	r = write_row(st, s, NULL, false, is_imported ? MK_ANY : MK_NEW);
@@ -481,7 +491,7 @@ static int create(struct mk_inst *i, struct mk_store *st, const struct upload_sl
 	r = is_imported ? 0 : check_quotas(i, st, s);
 	fd = r == 0 ? open(part, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0640) : -1;
 	/* upload_clean may have removed the empty folder meanwhile. */
-	if (r == 0 && fd < 0 && errno == ENOENT && make_folders(i, a, s->domain, s->user))
+	if (r == 0 && fd < 0 && errno == ENOENT && upload_make_folders(i, a, s->domain, s->user))
 		fd = open(part, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0640);
 	if (r == 0 && (fd = mk_descriptor_admit(fd)) < 0)
 		r = upload_cannot_store(i, s, "an upload can't be written", part);
@@ -582,7 +592,8 @@ void upload_probe(struct mk_inst *i, struct mk_arena *a, const char *domain, con
 	static const char block[4096];
 	const struct upload_slot s = { .id = mk_uid(), .domain = domain, .user = user, .size = sizeof block };
 	const char *path = upload_path(i, a, domain, user, s.id), *part = mk_arena_printf(a, "%s.part", path);
-	int fd = make_folders(i, a, domain, user) ? open(part, O_RDWR | O_CREAT | O_CLOEXEC, 0640) : -1;
+	int fd = upload_make_folders(i, a, domain, user) ? open(part, O_RDWR | O_CREAT | O_CLOEXEC, 0640)
+		: -1;
 	struct mk_inst *giver;
 	const struct mk_files_svc *files = upload_bucket(i, &giver);
 

@@ -417,6 +417,7 @@ static int start(struct mk_inst *i)
 	    (r = mk_disco_feature(i, MK_DISCO_SERVICE, NS_PURPOSE "#ephemeral")) < 0 ||
 	    (r = mk_disco_extend(i, MK_DISCO_SERVICE, false, disco_form)) < 0 ||
 	    (r = mk_on_stanza_in(i, MK_PRIO_LAST - 1, MK_M_MESSAGE, upload_on_message)) < 0 ||
+	    (r = mk_on_stanza_recovered(i, MK_PRIO_COPY - 1, MK_M_MESSAGE, upload_on_message)) < 0 ||
 	    (r = mk_removal_handle(i, &removal)) < 0 ||
 	    (r = mk_service_offer(i, MK_GUESTS, 1, &upload_guests)) < 0 ||
 	    (r = mk_service_offer(i, "upload", 1, &service)) < 0 ||
@@ -425,6 +426,7 @@ static int start(struct mk_inst *i)
 	    (r = mk_job_threads(i, 4)) < 0 ||
 	    (r = upload_clean_start(i)) < 0 ||
 	    (r = upload_far_start(i)) < 0 ||
+	    (r = upload_peers_start(i)) < 0 ||
 	    (r = upload_nodes_start(i)) < 0 ||
 	    (r = upload_moved_start(i)) < 0 ||
 	    (r = upload_menu_start(i)) < 0 ||
@@ -440,6 +442,7 @@ static int start(struct mk_inst *i)
 	pthread_mutex_init(&own->lock, NULL);
 	/* By the clock, so that a server that restarts often still reaches all parts. */
 	own->next_part = (unsigned)(mk_wall_ms() / UPLOAD_CLEAN_MS);
+	upload_peers_init(&own->peers);
 	mk_inst_set_data(i, own);
 	upload_fault_start(i);
 	return 0;
@@ -451,12 +454,14 @@ static void stop(struct mk_inst *i)
 	struct mk_arena *a = own->arena;
 
 	upload_fault_stop(i);
+	upload_peers_fini(&own->peers);
 	pthread_mutex_destroy(&own->lock);
 	mk_arena_free(&a);
 }
 
 static const struct mk_table *const tables[] = { &upload_table, &upload_reset_table, &upload_moved_table,
-	&upload_removal_table, &upload_owner_table, &upload_deleted_table, &upload_lowered_table, NULL };
+	&upload_removal_table, &upload_owner_table, &upload_deleted_table, &upload_lowered_table,
+	&upload_kept_table, &upload_mixed_table, NULL };
 static const char *const gives[] = { MK_GIVES_ACCOUNT_FEATURE("files"), NULL };
 static const char *const needs[] = { "http", "?svc:files/1", NULL };
 

@@ -6,7 +6,10 @@
 
 #include <meerkat/address_state.h>
 #include <meerkat/check.h>
+#include <meerkat/cluster.h>
 #include <meerkat/cursor.h>
+#include <meerkat/json.h>
+#include <meerkat/pool.h>
 #include <meerkat/quota.h>
 #include <meerkat/svc/files.h>
 #include <meerkat/svc/http.h>
@@ -45,11 +48,37 @@ struct upload_space {
 	_Atomic mk_usec logged_at;
 };
 
+struct upload_threads {
+	struct mk_job_pool *pool;
+	_Atomic unsigned pending;
+};
+
+/* The background job's walk over all files. */
+struct upload_pass {
+	bool has_begun;
+	char *domain;                  /* with id: the last file; NULL: none    */
+	int64_t id, debt;              /* bytes that count towards the rate     */
+	uint64_t copied, left;
+	mk_usec next;
+};
+
+/* Only in a cluster. */
+struct upload_peers {
+	struct mk_jid *nobody;         /* its worker sends the questions of jobs */
+	struct upload_threads answering, copying;
+	_Atomic unsigned changes, greeted;     /* nodes that have come up; then asked */
+	_Atomic bool has_older, is_pass_due;
+	_Atomic int64_t older_noted_ms;
+	_Atomic mk_usec lost_at;       /* the last node; or the start           */
+	struct upload_pass pass;
+};
+
 /* The data of an instance. */
 struct upload_own {
 	struct mk_arena *arena;        /* of itself and its routes              */
 	struct upload_faults *faults;  /* fault.c                               */
 	struct upload_space space;     /* space.c                               */
+	struct upload_peers peers;     /* peers.c, copies.c                     */
 	/* owner.c */
 	pthread_mutex_t lock;          /* for observed                          */
 	struct upload_observed observed;
@@ -79,7 +108,7 @@ void upload_addresses(struct mk_inst *i, struct mk_arena *a, const struct upload
 
 /*
  * Each row describes a file stored at <dir>/DOMAIN/HASH OF THE USER/NUMBER. Nodes of a cluster can
- * share the folder; if they do not, the row tells which one has the bytes. If a plugin offers an
+ * share the folder; if they do not, the row names one that has the bytes. If a plugin offers an
  * external store (svc:files), complete files go there.
  */
 extern const struct mk_table upload_table, upload_reset_table, upload_moved_table;
@@ -115,6 +144,8 @@ const char *upload_object(struct mk_arena *a, const char *domain, const char *us
 const char *upload_mask_hash(struct mk_arena *a, const char *hash, const char *domain, int64_t id);
 /* False if this name in the bucket is not that of an upload. */
 bool upload_parse_object(struct mk_arena *a, const char *name, struct upload_found *out);
+/* False with errno. */
+bool upload_make_folders(struct mk_inst *i, struct mk_arena *a, const char *domain, const char *user);
 /* The external store, or NULL. */
 const struct mk_files_svc *upload_bucket(struct mk_inst *i, struct mk_inst **giver_out);
 /* Logs errno, and returns -MK_EIO. */
@@ -123,6 +154,10 @@ int upload_io_error(struct mk_inst *i, const char *what, const char *path);
 int upload_cannot_store(struct mk_inst *i, const struct upload_slot *s, const char *what, const char *path);
 
 void upload_read_row(struct mk_arena *a, const struct mk_value *v, struct upload_file *out);
+/* Whether it can be downloaded from us. */
+bool upload_is_served(const struct upload_file *f);
+/* Whether it may be deleted for that. */
+bool upload_has_expired(const struct upload_file *f);
 /* 0 also if the file is gone, or expires earlier. */
 int upload_shorten(struct mk_store *st, const char *domain, int64_t id, int64_t expires_ms);
 /* 0 also if the file is gone. */
@@ -209,6 +244,8 @@ void upload_check_folder(struct mk_inst *i);
 #define UPLOAD_NO_ROOM_TEXT "The server has no space for this file"
 /* Whether `size` more bytes fit. */
 bool upload_disk_has_room(struct mk_inst *i, struct mk_arena *a, int64_t size);
+/* Whether they would fill the disk beyond 80 %. */
+bool upload_disk_is_crowded(struct mk_inst *i, struct mk_arena *a, int64_t size);
 bool upload_total_has_room(struct mk_inst *i, int64_t size);
 /* These return 0, or log and return UPLOAD_NO_ROOM. upload_check_space checks both limits for a slot. */
 int upload_check_disk(struct mk_inst *i, struct mk_store *st, int64_t size);
@@ -219,7 +256,60 @@ int upload_take_space(struct mk_inst *i, struct mk_store *st, int64_t size);
 void upload_add_to_total(struct mk_inst *i, int64_t size);
 void upload_count_total(struct mk_inst *i, struct mk_store *st);
 
-/* ---- nodes.c: files that only one node has ----------------------------------------------------- */
+/* ---- peers.c: what the other nodes have; in jobs ----------------------------------------------- */
+
+#define UPLOAD_TICK_MS 2000
+extern const struct mk_table upload_mixed_table;
+struct upload_peers *upload_peers(struct mk_inst *i);
+int upload_peers_start(struct mk_inst *i);
+void upload_peers_init(struct upload_peers *p);
+void upload_peers_fini(struct upload_peers *p);
+/* mk_cluster_ask for a job. Returns the number of replies, which are in `out`; 0 if i stops. */
+size_t upload_ask(struct mk_inst *i, struct mk_arena *out, const struct mk_cluster_msg *m, int64_t limit_ms,
+	const struct mk_cluster_reply **replies_out);
+/* On a worker: lets fn answer a question in JSON, on one of these threads. */
+typedef int upload_answer_fn(struct mk_inst *i, struct mk_store *st, const struct mk_json *request,
+	struct mk_str *answer_out);
+void upload_answer_in(struct mk_inst *i, struct upload_threads *t, const struct mk_cluster_msg *m,
+	struct mk_cluster_question *q, upload_answer_fn *fn);
+/* Whether the whole file is there, and in a cluster also synced. */
+bool upload_has_bytes(const char *path, int64_t size);
+
+struct upload_held {
+	const struct mk_row *row;
+	struct upload_file file;
+	unsigned copies;               /* nodes that are up and have it         */
+	int holder;                    /* one of them, or MK_CLUSTER_NONE       */
+	int nodes;                     /* that were asked, with this one        */
+	bool is_here;
+	bool is_certain;               /* all nodes that are up have answered   */
+};
+typedef int upload_held_fn(struct mk_inst *i, struct mk_store *st, const struct upload_held *h, void *arg);
+/* Calls fn, like the body of a walk, for each file that the instance serves. c may have `after` and `until`.
+ * Returns fn's first result but 0, or -MK_EAGAIN if the walk has ended early. */
+int upload_survey(struct mk_inst *i, struct mk_store *st, struct mk_cursor *c, upload_held_fn *fn, void *arg);
+/* For a file that has expired, or has no row any more. True if no other member has it now. */
+bool upload_drop_copies(struct mk_inst *i, struct mk_store *st, const struct upload_found *f,
+	bool *has_deleted);
+/* Finds out whether a node of 0.4.0 or older is up, unless that is known. -MK_EAGAIN. */
+int upload_greet(struct mk_inst *i, struct mk_store *st);
+/* Whether such a node has run since the file came: 1, 0 or an error. */
+int upload_has_met_older_node(struct mk_inst *i, struct mk_store *st, int64_t id);
+
+/* ---- copies.c: each file on two nodes ---------------------------------------------------------- */
+
+int upload_copies_start(struct mk_inst *i);
+/* On a worker, for a file that is complete. done runs when a second node has it, or none takes it in time. */
+void upload_copy_new(struct mk_inst *i, const struct upload_slot *s,
+	void (*done)(struct mk_inst *i, void *data), void *data);
+/* Lets the background job look for files with one copy. Any thread. */
+void upload_note_one_copy(struct mk_inst *i);
+/* The node to ask for a file after `last`, or MK_CLUSTER_NONE. `first` was asked first, or is no peer. */
+int upload_next_source(int first, int last);
+/* In a job: writes the file to fd. -MK_ENOENT: no other node sends it; -MK_EIO. */
+int upload_fetch(struct mk_inst *i, const struct upload_file *f, int first, int fd);
+
+/* ---- nodes.c: files with one copy or none ------------------------------------------------------ */
 
 int upload_nodes_start(struct mk_inst *i);
 void upload_check_nodes(struct mk_inst *i, struct mk_check *check, struct mk_store *st);
@@ -241,6 +331,8 @@ int upload_menu_start(struct mk_inst *i);
 
 /* ---- attached.c: files go with their messages -------------------------------------------------- */
 
+extern const struct mk_table upload_kept_table;
+void upload_expire_notes(struct mk_inst *i, struct mk_store *st);
 enum mk_verdict upload_on_message(struct mk_inst *i, struct mk_ev_stanza *ev);
 /* As in mk_upload_svc. */
 int upload_message_deleted(struct mk_inst *i, struct mk_store *st, const struct mk_jid *author,
@@ -276,8 +368,9 @@ int upload_remove_user(struct mk_inst *i, struct mk_store *st, const struct mk_j
 extern const struct mk_guests_svc upload_guests;
 /* Whether the file, its account or its domain was removed: 1, 0 or an error. */
 int upload_is_removed(struct mk_store *st, const struct upload_found *f);
-/* After its bytes were deleted. */
-void upload_end_removal(struct mk_store *st, const struct upload_found *f);
+/* After its bytes were deleted in the bucket, or in this node's folder. */
+void upload_end_removal(struct mk_inst *i, struct mk_store *st, const struct upload_found *f,
+	bool is_in_bucket);
 
 /* ---- keep.c: expiry while a lower `keep` waits; all but the first in jobs ---------------------- */
 
@@ -305,7 +398,6 @@ int upload_clean_start(struct mk_inst *i);
 
 /* ---- direct.c: slots that lead to the store outside; all in jobs ------------------------------- */
 
-#define UPLOAD_DIRECT "direct/"        /* the prefix of their names there   */
 /* As upload_addresses, in the job's arena. -MK_ELIMIT: another slot has just used up the quota; -MK_EIO. */
 int upload_direct_slot(struct mk_inst *i, struct mk_store *st, const struct upload_slot *s,
 	const char **put_out, const char **get_out);
@@ -330,13 +422,16 @@ void upload_fault_stop(struct mk_inst *i);
 /* ---- put.c, get.c: requests ------------------------------------------------------------------- */
 
 #define UPLOAD_PIECE (128u << 10)      /* read or written at once           */
-#define UPLOAD_PATH "/upload/"
+#define UPLOAD_FAR_MS 20000            /* for a piece from another node     */
 
 extern const struct mk_http_stream upload_put_stream, upload_get_stream;
 void upload_put(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r);
 void upload_get(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r);
 /* Answers with a status and a sentence. */
 void upload_refuse(const struct mk_http *h, struct mk_http_req *r, int status, const char *text);
+/* Makes the request for a piece of a file. Returns out->about, which the caller releases, or NULL. */
+struct mk_jid *upload_read_request(struct mk_arena *a, const struct upload_file *f, int node, int64_t at,
+	size_t max, struct mk_cluster_msg *out);
 /* Answers other nodes that want bytes of a file that is here, and forgets users who are gone. */
 int upload_far_start(struct mk_inst *i);
 /* Has all nodes forget the files of a user. Any thread. */

@@ -6,12 +6,13 @@ import time
 import pytest
 
 from mk import StreamClosed, name, text
-from mk.backends import metric
+from mk.backends import metric, until
 from mk.light import Light
 from mk.muc import Room
 from mk.nodes import Nodes, until_sees, where
 from mk.server import BUILD
 from support.releases import LAST_BUILD, RELEASES, Cluster, install
+from support.upload import files_of, get, upload
 
 pytestmark = [pytest.mark.heavy, pytest.mark.simulated(only=True),
               pytest.mark.skipif(not RELEASES, reason="no build of an older release")]
@@ -109,3 +110,38 @@ def test_both_versions_make_device_passwords():
         for s in n:
             account = next(x for x in iter(s.account, None) if where(s, x.jid) == s.name)
             s.ctl("device-password", "create", account.jid, "phone")
+
+
+def test_files_beside_an_older_node(connect):
+    """That node would neither delete a copy, nor note that a file is used again."""
+    with contextlib.closing(Nodes(2)) as nodes:
+        new, old = nodes
+        for s in nodes:
+            s.http = s.add_http()
+            s.config["host_types"]["people"]["plugins"]["upload"] = {"url": "https://@HOST@:5281"}
+        install(old, LAST_BUILD)
+        nodes.start().agree()
+        time.sleep(5)
+        ann, bob = new.account(), new.account()
+
+        def attach(id_):
+            with contextlib.closing(connect(ann, server=new)) as c:
+                link = upload(new, c, b"photo")
+                c.send("<message type='chat' id='%s' to='%s'><body>.</body><x xmlns='jabber:x:oob'>"
+                       "<url>https://a.test%s</url></x></message>" % (id_, bob.jid, link))
+                c.ping()
+            return link
+
+        during = attach("during")
+        assert get(old, during).body == b"photo" and files_of(old) == []
+        install(old, BUILD)
+        old.ctl("upgrade")
+        until(lambda: len(files_of(old)) == 1, 30)
+        time.sleep(61)
+        after = attach("after")
+        c = connect(ann, server=new)
+        for id_ in "during", "after":
+            c.send("<message type='chat' id='r%s' to='%s'>"
+                   "<retract xmlns='urn:xmpp:message-retract:1' id='%s'/></message>" % (id_, bob.jid, id_))
+        until(lambda: get(new, after).status == 404, 30)
+        assert get(new, during).status == 200

@@ -53,6 +53,7 @@ static void tell_paths(struct mk_cmd *c, const struct mk_paths *l, bool are_copi
 struct backup_job {
 	struct mk_cmd *cmd;
 	struct mk_store *st;
+	const struct mk_backup_files *more;
 	struct mk_buf *missing;
 	const struct mk_host_type **types;     /* those that have a domain      */
 	size_t n;
@@ -67,8 +68,12 @@ static bool ask_plugin(struct mk_inst *giver, const void *fns, void *arg)
 {
 	const struct mk_node_data_svc *svc = fns;
 	struct backup_job *job = arg;
-	const char *text = svc->missing != NULL ? svc->missing(giver, job->st) : NULL;
+	const char *text = NULL;
 
+	if (job->more != NULL && svc->save != NULL)
+		text = svc->save(giver, job->st, job->more);
+	else if (job->more == NULL && svc->missing != NULL)
+		text = svc->missing(giver, job->st);
 	if (text != NULL)
 		mk_buf_printf(job->missing, "%s\n", text);
 	return true;
@@ -85,11 +90,11 @@ static bool note_type(struct mk_domain *domain, void *arg)
 	return true;
 }
 
-static void find_missing(void *arg, struct mk_buf *lines)
+static void ask_plugins(void *arg, const struct mk_backup_files *more, struct mk_buf *lines)
 {
 	struct backup_job *job = arg;
 
-	job->missing = lines;
+	*job = (struct backup_job){ .cmd = job->cmd, .st = job->st, .more = more, .missing = lines };
 	mk_domain_each(note_type, job);
 	for (size_t k = 0; k < job->n; k++)
 		mk_service_each_of_type(job->types[k], MK_NODE_DATA, 1, ask_plugin, job);
@@ -186,7 +191,7 @@ int mk_cmd_backup(struct mk_cmd *c, struct mk_store *st, int fd)
 	struct backup_job job = { .cmd = c, .st = st };
 	struct mk_backup_conf b = { .data_dir = config->data_dir, .version = mk_version,
 		.config = mk_cmd_flag(c, "all") ? config->path : NULL, .go_on = go_on, .arg = &job,
-		.find_missing = find_missing };
+		.ask_plugins = ask_plugins };
 	struct mk_backup_sum sum;
 	struct mk_diag d = { 0 };
 

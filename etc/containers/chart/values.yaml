@@ -35,7 +35,7 @@ database:                       # PostgreSQL
 # added to the server. Without a certificate or --acme, `domain` gets a self-signed one.
 certificates: {}
 
-s3:                             # for uploads. Without it, each file is only on the volume of one pod.
+s3:                             # for uploads. Without it, each file is on the volumes of two pods.
   url: ""                       # of the bucket
   region: us-east-1
   key: ""                       # the id of the access key

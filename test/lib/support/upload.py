@@ -63,3 +63,11 @@ def condition(a):
 
 def files_of(s):
     return [f for _, _, names in os.walk(s.path("data", "upload")) for f in names]
+
+
+def share(s, content, owner=None):
+    """Uploads a file of an account or of the domain to this server, and returns its path."""
+    given = s.command("upload slot", address=owner or s.domain, filename="a.png", size=len(content))
+    to, link = ("/" + given["rows"][0][n].split("/", 3)[3] for n in ("put", "get"))
+    assert put(s, to, content).status == 201
+    return link

@@ -2,6 +2,7 @@
 
 import datetime
 import os
+import shutil
 import time
 import urllib.parse
 
@@ -380,7 +381,7 @@ def test_a_large_file_needs_no_memory(make_server, connect):
 
 
 def test_whichever_node_is_asked(connect):
-    """Each node has a folder of its own: the one that got the file sends it, and removes it."""
+    """Each node has a folder of its own: one that lacks the file fetches it."""
     nodes = Nodes(2, {"host_types": {"people": {"plugins": {"upload": {}}}}})
     try:
         for s in nodes.servers:
@@ -390,7 +391,8 @@ def test_whichever_node_is_asked(connect):
         body, account = os.urandom(1000000), one.account()
         to, from_ = slot(connect(account, server=one), size=len(body))
         assert put(other, to, body).status == 201             # a slot is good everywhere
-        assert len(files_of(one)) == 0 and len(files_of(other)) == 1
+        assert len(files_of(one)) == len(files_of(other)) == 1
+        shutil.rmtree(one.path("data", "upload"))
         for s in nodes:
             assert get(s, from_).body == body
             assert get(s, from_, Range="bytes=500000-").body == body[500000:]

@@ -7,8 +7,10 @@ from typing import Any
 import pytest
 
 import mk
+import mk.postgres
+from mk.backends import until
 from support.chat import App, Group, changes, listen
-from support.upload import get, upload
+from support.upload import files_of, get, put, slot, upload, with_upload
 
 PROFILE = "<profile xmlns='urn:xmpp:http:upload:purpose:0'/>"
 
@@ -79,3 +81,58 @@ def test_only_its_owner_deletes_a_file(t: Talk) -> None:
     assert t.statuses(file) == [200]
     t.delete(t.alice, message)
     assert t.statuses(file) == [404]
+
+
+@pytest.mark.parametrize("form", ["%s", "Look (%s).", "https://other.test/upload/a/b/c and\n<%s>"])
+def test_a_link_that_its_owner_pastes_is_a_use(t: Talk, form: str) -> None:
+    before, after, by_bob, once = files = [t.upload() for _ in range(4)]
+    url = {path: t.body(path)["files"][0]["url"] for path in files}
+    other = App(t.s)
+    t.alice.send(other, form % url[before])
+    message = t.send(t.alice, *files)
+    t.alice.send(other, form % url[after])
+    t.bob.send(other, form % url[by_bob])
+    t.delete(t.alice, message)
+    assert t.statuses(*files) == [200, 200, 404, 404]
+
+
+def test_a_link_that_is_sent_before_its_file_is_a_use(t: Talk) -> None:
+    to, file = slot(t.client)
+    t.alice.entry(t.chat_of[t.alice], t.alice.ok(
+        "POST", "/chats/%s/messages" % t.chat_of[t.alice].jid, t.body(file))["client_id"])
+    assert put(t.s, to, b"photo").status == 201
+    t.delete(t.alice, t.send(t.alice, file))
+    assert t.statuses(file) == [200]
+
+
+@pytest.mark.parametrize("crashes", [False, True])
+def test_a_use_while_storage_fails_outlasts_a_restart(connect: Any, sm: Any, crashes: bool) -> None:
+    with contextlib.closing(mk.postgres.Postgres()) as db, contextlib.closing(with_upload()) as s:
+        db.make_user("site")
+        backend = db.settings_for("site", user="site")
+        s.config["storage"] = {"default": "pgsql", "backends": {"pgsql": backend}}
+        ann, bob = s.start().account(), s.account()
+        a, b = sm(ann, server=s).login("phone"), connect(bob, server=s, presence="")
+        twice, once = upload(s, laptop := connect(ann, server=s), b"twice"), upload(s, laptop, b"once")
+        a.enable()
+
+        def attach(id_: str, *paths: str) -> None:
+            links = ["<x xmlns='jabber:x:oob'><url>https://a.test%s</url></x>" % p for p in paths]
+            before = a.h()
+            a.send("<message type='chat' id='%s' to='%s'><body>.</body>%s</message>" % (
+                id_, b.jid, "".join(links)))
+            a.h(at_least=before + 1)
+
+        attach("first", twice)
+        attach("only", once)
+        repair = db.revoke("site", "site")[1]
+        attach("second", twice)
+        if crashes:
+            s.kill()
+        repair()
+        a = connect(ann, server=s.restart())
+        for id_ in "first", "only":
+            a.send("<message type='chat' id='r%s' to='%s'>"
+                   "<retract xmlns='urn:xmpp:message-retract:1' id='%s'/></message>" % (id_, bob.jid, id_))
+        until(lambda: get(s, once).status == 404, 60)
+        assert get(s, twice).body == b"twice" and len(files_of(s)) == 1

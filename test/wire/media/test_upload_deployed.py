@@ -143,7 +143,7 @@ def test_files_on_another_node():
         for to, from_ in slots:
             assert put(other, to, b"12345").status == 201
             assert get(one, from_).body == b"12345"
-        for name in files_of(other):
+        for name in files_of(one) + files_of(other):
             os.unlink(name)
         assert get(one, from_).status == get(other, from_).status == 404
         one.wait_log("an uploaded file is missing")

@@ -11,7 +11,7 @@ import pytest
 from mk.http import Http
 from mk.nodes import Nodes, until_sees
 from support.backup import small_disk  # noqa: F401
-from support.upload import ask, condition, files_of, get, put, slot, upload
+from support.upload import ask, condition, files_of, get, put, share, slot, upload
 from support.upload_deployed import ready
 
 MB = 1 << 20
@@ -108,25 +108,25 @@ def test_the_total_is_limited(make_server, connect):
 def nodes():
     with contextlib.closing(Nodes(3)) as made:
         for s in made.servers:
-            configure(s)
+            configure(s, **{} if s.name == "c" else {"keep_free": "1000000GB"})
         made.start().agree()
         yield made
 
 
-def share(s, content):
-    given = s.ctl_json("upload", "slot", s.domain, "a.png", str(len(content)))[0]
-    to, link = ("/" + given[n].split("/", 3)[3] for n in ("put", "get"))
-    assert put(s, to, content).status == 201
+def share_once(s, content):
+    """No other node takes a copy."""
+    link = share(s, content)
+    assert len(files_of(s)) == 1
     return link
 
 
-def test_the_files_of_a_node_that_leaves_are_kept(nodes):
+def test_the_files_of_a_node_that_leaves_can_be_moved_by_hand(nodes):
     a, b, c = nodes
-    link = share(c, b"12345")
-    assert "upload adopt" in c.ctl("cluster", "drain").stderr
+    link = share_once(c, b"12345")
+    assert "only copy" in c.ctl("cluster", "drain").stderr
     shutil.copytree(c.path("data", "upload"), a.path("data", "upload"), dirs_exist_ok=True)
     assert files_of(a) and a.ctl_json("upload", "adopt") == [{"adopted": 1, "lost": 0}]
-    assert "upload adopt" not in c.ctl("cluster", "drain").stderr
+    assert "only copy" not in c.ctl("cluster", "drain").stderr
     c.stop()
     until_sees(b, c="left")
     assert get(a, link).body == get(b, link).body == b"12345"
@@ -135,14 +135,17 @@ def test_the_files_of_a_node_that_leaves_are_kept(nodes):
 
 def test_check_names_a_node_that_has_left_with_files(nodes):
     a, b, c = nodes
-    link, other = share(c, b"12345"), share(b, b"678")
+    link = share_once(c, b"12345")
     assert "is up" in a.ctl("upload", "adopt", "--lost", "c", check=False).stderr
     c.stop()
     until_sees(a, c="left")
+    assert "may have the missing files" in a.ctl("upload", "remove-missing", check=False).stderr
     a.ctl("cluster", "forget", "c")
     assert get(a, link).status == 503
     assert "node c is away, and has the only copy of 1 of the files" in findings(a)
     assert a.ctl_json("upload", "adopt") == [{"adopted": 0, "lost": 0}]
     assert a.ctl_json("upload", "adopt", "--lost", "c") == [{"adopted": 0, "lost": 1}]
-    assert get(b, link).status == 404 and get(a, other).body == b"678"
-    assert "is away" not in findings(a)
+    assert get(b, link).status == 404 and "is away" not in findings(a)
+    assert "1 uploaded file missing" in b.ctl("backup", "--all", b.path("backup"), check=False).stderr
+    assert len(b.ctl_json("upload", "remove-missing")) == 1
+    b.ctl("backup", "--all", b.path("backup"))

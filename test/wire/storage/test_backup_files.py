@@ -108,8 +108,8 @@ def test_backups_are_complete_again_when_lost_uploads_are_given_up(old, tmp_path
     assert photo_at(old, kept) == (200, b"12345")
 
 
-@pytest.mark.parametrize("change", ["expires = 1", "whole = 0", "node = 'other'", "node = 'direct/name'"])
-def test_a_backup_needs_only_the_uploads_that_this_node_serves(make_server, tmp_path, change):
+@pytest.mark.parametrize("change", ["expires = 1", "whole = 0", "node = 'direct/name'"])
+def test_a_backup_needs_only_the_uploads_that_the_server_serves(make_server, tmp_path, change):
     s = make_server({"storage": {"default": "sqlite"}}, start=False)
     s.web = s.add_http()
     s.config["host_types"]["people"]["plugins"]["upload"] = {"dir": str(tmp_path / "files")}
