@@ -11,6 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "backup/tree.h"
 #include "base/crash.h"
 #include "base/log.h"
 #include "base/version.h"
@@ -34,6 +35,7 @@ static void usage(FILE *f)
 	      "       meerkatd [-c FILE] --restore BACKUP [--force] [--rows-only] [--dry-run]\n"
 	      "                 [--socket PATH]\n"
 	      "       meerkatd [-c FILE] --site-settings get|put\n"
+	      "       meerkatd --extract PATH FOLDER <BACKUP\n"
 	      "       meerkatd --settings [PLUGIN.so] | --tables FOLDER... | --version | --help\n"
 	      "  -c, --config FILE   configuration (" MK_SYSCONF_DIR "/meerkat.yml)\n"
 	      "  -f, --foreground    accepted; it never goes to the background\n"
@@ -47,6 +49,7 @@ static void usage(FILE *f)
 	      "      --setup DOMAIN  make what a domain lacks: settings, a certificate\n"
 	      "      --site-settings get|put  read or store the generated settings of containers\n"
 	      "      --unpack BACKUP  put the files of a backup in their places\n"
+	      "      --extract PATH  copy one folder of a backup, for meerkat-restore-account\n"
 	      "      --restore BACKUP  restore files and rows, for meerkatctl restore\n"
 	      "      --settings      print the settings of the core or of a plugin, for the manual\n"
 	      "      --tables        pass the tables of all plugins to a server, for its backup\n"
@@ -96,6 +99,21 @@ static int print_socket(const char *path)
 	return r < 0 ? 1 : 0;
 }
 
+static int extract(const char *tail, const char *to)
+{
+	struct mk_diag d = { 0 };
+
+	if (to == NULL) {
+		usage(stderr);
+		return 2;
+	}
+	const int r = mk_backup_extract(STDIN_FILENO, tail, to, &d);
+
+	fputs(mk_diag_text(&d), stderr);
+	mk_diag_fini(&d);
+	return r < 0;
+}
+
 /* A start that has failed has freed its configuration. */
 static void save_start_error(const char *path, const char *why)
 {
@@ -125,6 +143,7 @@ int main(int argc, char **argv)
 		{ "setup", required_argument, NULL, 'u' },
 		{ "site-settings", required_argument, NULL, 'i' },
 		{ "unpack", required_argument, NULL, 'n' },
+		{ "extract", required_argument, NULL, 'x' },
 		{ "restore", required_argument, NULL, 'r' },
 		{ "rows-only", no_argument, NULL, 'R' },
 		{ "dry-run", no_argument, NULL, 'D' },
@@ -160,6 +179,7 @@ int main(int argc, char **argv)
 		case 'u': domain = optarg; break;
 		case 'i': site_settings = optarg; break;
 		case 'n': restore.file = optarg; restore.files_only = true; break;
+		case 'x': return extract(optarg, argv[optind]);
 		case 'r': restore.file = optarg; break;
 		case 'R': restore.rows_only = true; break;
 		case 'D': restore.is_dry_run = true; break;

@@ -4,7 +4,7 @@
  * Account by account, and each plugin's part in as many steps as it likes: between two of them, only one
  * page of each table is kept (meerkat/read_in_order.h).
  */
-#include "inner.h"
+#include "import.h"
 
 #include <errno.h>
 #include <meerkat/address_state.h>
@@ -329,6 +329,19 @@ static int write_services(struct exporting *x, const struct domains *all)
 	return x->result;
 }
 
+static int write_only_room(struct exporting *x, const struct mk_jid *domain)
+{
+	x->domain = domain;
+	const int r = write_address(x, mk_jid_bare(x->c->only));
+
+	if (x->has_host)
+		MK_BUF_LIT(&x->out, "</host>\n");
+	if (r < 0 || x->rooms != 0)
+		return r;
+	explain(x->error, "%s: no such room", mk_jid_full(x->c->only));
+	return -MK_ENOENT;
+}
+
 /* ---- what is omitted ------------------------------------------------------------------------------- */
 
 struct coverage { const struct portable_conf *conf; const struct domains *domains;
@@ -376,9 +389,13 @@ int portable_export(struct mk_store *st, int fd, const struct portable_conf *c, 
 {
 	struct exporting x = { .c = c, .st = st, .error = error, .fd = fd,
 		.p = HANDLE(.out = &x.out, .flush = flush, .ns = { NS_PIE }) };
-	struct domains all = domains_find(c->only);
+	struct mk_jid *of_room = c->only != NULL && mk_jid_local(c->only).n != 0
+		? import_claim_domain(c->only) : NULL;
+	const bool is_room = of_room != NULL;
+	struct domains all = domains_find(is_room ? of_room : c->only);
 	int r = 0;
 
+	mk_jid_unref(&of_room);
 	if (c->only != NULL && all.n == 0) {
 		explain(error, "this server has no domain %.*s", (int)mk_jid_domain(c->only).n,
 			mk_jid_domain(c->only).p);
@@ -393,7 +410,7 @@ int portable_export(struct mk_store *st, int fd, const struct portable_conf *c, 
 	x.reads_in_order = !x.is_incomplete && (c->only == NULL || mk_jid_local(c->only).n == 0);
 	MK_BUF_LIT(&x.out, "<?xml version='1.0' encoding='UTF-8'?>\n<server-data xmlns='" NS_PIE "'>\n");
 	for (size_t k = 0; k < all.n && r == 0 && goes_on(&x); k++) {
-		r = write_domain(&x, all.v[k]);
+		r = is_room ? write_only_room(&x, all.v[k]) : write_domain(&x, all.v[k]);
 		if (r == -MK_EPERM) {
 			c->row(c->arg, mk_jid_full(all.v[k]), 1,
 				"left out: no credential source can list "
@@ -423,7 +440,7 @@ int portable_export(struct mk_store *st, int fd, const struct portable_conf *c, 
 		explicit_bzero(x.out.p, x.out.cap);
 	mk_buf_free(&x.out);
 	tally_end(&x.left, r == 0 ? c->row : NULL, c->arg);
-	if (r == 0)
+	if (r == 0 && !is_room)
 		warn_of_omitted(&x, &all);
 	domains_free(&all);
 	return r == 0 && x.is_incomplete ? 1 : r;

@@ -102,7 +102,7 @@ static void failed(struct mk_cmd *c, int r, struct mk_buf *error, const char *wh
 
 static const struct mk_arg args_export[] = {
 	{ "file", MK_ARG_FILE_NEW, false, "the file to write; - for standard output" },
-	{ "address", MK_ARG_JID, true, "an account, or a domain; all accounts if it is left out" },
+	{ "address", MK_ARG_JID, true, "an account, a room or a domain; all accounts if it is left out" },
 	PROGRESS_ARG,
 	{ "accounts-only", MK_ARG_FLAG, true, "leave out rooms, services and uploaded files" },
 	{ 0 }

@@ -50,7 +50,8 @@ static int delete_own(struct mk_inst *i, struct mk_store *st, const char *domain
 }
 
 /* Returns how many of n files, newest first, are of the name's present holder; or an error. An import can
- * change the holder without an erasure. Imported files have no time, so they all count as older then. */
+ * change the holder without an erasure. Imported files have no time, so they all count as older then.
+ * A file from before an erasure has been restored. */
 static int count_own(struct mk_store *st, const struct upload_file *files, int n)
 {
 	struct mk_account_record record = { .size = sizeof record };
@@ -61,10 +62,13 @@ static int count_own(struct mk_store *st, const struct upload_file *files, int n
 	if (owner != NULL && (r = mk_account_record(st, owner, &record)) == 0 && record.lifetime != 0)
 		r = mk_erasure_time(st, owner, &erased);
 	mk_jid_unref(&owner);
-	while (n > 0 && record.lifetime != 0 && files[n - 1].id < record.lifetime &&
-		(files[n - 1].id > 0 || erased == 0))
-		n--;
-	return r < 0 ? r : n;
+	int own = 0;
+
+	while (own < n &&
+		(record.lifetime == 0 || files[own].id >= record.lifetime ||
+			(erased != 0 && files[own].id <= erased)))
+		own++;
+	return r < 0 ? r : own;
 }
 
 int upload_files_answer(struct mk_inst *i, struct mk_store *st, struct mk_str domain, struct mk_str request,

@@ -273,9 +273,28 @@ OWNER_COMMAND(account_unregister, "account unregister", "DELETE /accounts/{jid}"
 	return r;
 }
 
+static int check_kept(struct mk_cmd *c, struct mk_store *st, const struct mk_jid *j)
+{
+	const char *since = mk_cmd_arg(c, "kept-since");
+	int64_t ms;
+
+	if (since == NULL)
+		return 0;
+	if (mk_time_parse(mk_strz(since), &ms) < 0)
+		return mk_cmd_fail(c, -MK_EINVAL, "'kept-since' must be a time like 2026-12-30T07:40:40Z");
+	const int r = mk_address_was_removed(st, j, ms);
+
+	if (r < 0)
+		return mk_cmd_fail(c, r, "storage does not answer");
+	return r > 0 ? mk_cmd_fail(c, -MK_ECONFLICT, "%s was removed since then", mk_jid_full(j)) : 0;
+}
+
 static const struct mk_arg args_check[] = {
 	{ "jid", MK_ARG_JID, false, "the account's bare JID" },
-	{ "password", MK_ARG_SECRET, true, "also check this password" }, { 0 }
+	{ "password", MK_ARG_SECRET, true, "also check this password" },
+	{ "kept-since", MK_ARG_TEXT, true,
+		"also check that it was not removed after a time, such as 2026-12-30T07:40:40Z" },
+	{ 0 }
 };
 ACCOUNT_COMMAND(account_check, "account check", "GET /accounts/{jid}",
 	"Tells whether an account exists, and whether a password "
@@ -297,6 +316,8 @@ ACCOUNT_COMMAND(account_check, "account check", "GET /accounts/{jid}",
 		return mk_cmd_fail(c, password != NULL ? -MK_EAUTH : -MK_ENOENT, "%s: %s",
 			mk_jid_full(j), password != NULL ? "wrong password, or no such account"
 			                                 : "no such account");
+	if ((r = check_kept(c, st, j)) < 0)
+		return r;
 	/* Another service may log its users in this way. */
 	if (password != NULL)
 		mk_account_used(j);

@@ -12,6 +12,7 @@ import pytest
 from support import history, oidc
 from support.leavers import Person, Staff, needs_slapd, serving
 from support.mam import all_bodies, talk
+from support.upload import get, share
 
 pytestmark = pytest.mark.real_time("runs shell scripts")
 TOP = pathlib.Path(__file__).parents[3]
@@ -101,6 +102,122 @@ def test_one_account_is_restored_beside_the_running_server(s, connect):
     assert not os.path.exists(s.path("data", "saved-backups", "account"))
 
 
+@pytest.fixture
+def site(make_server, tmp_path):
+    """Its rooms and files are not where the defaults have them."""
+    s = make_server(start=False)
+    s.http = s.add_http()
+    s.config["host_types"]["people"]["plugins"].update({
+        "upload": {"dir": str(tmp_path / "files")}, "groups": {}, "muc": {"host": "rooms.@HOST@"},
+        "muc-light": {"host": "light.@HOST@", "fields": {"roomname": {}, "colour": {"default": "red"}}}})
+    s.start()
+    s.accounts = [s.account(name) for name in ("anna", "bert", "cleo", "dirk")]
+    s.people = [account.jid for account in s.accounts]
+    return s
+
+
+def affiliations(s, room):
+    kind = "muc" if "@rooms." in room else "muc-light"
+    return {r["jid"].split("@")[0]: r["affiliation"] for r in s.ctl_json(kind, "affiliation", room)}
+
+
+def subscriptions(s, jid):
+    return {r["contact"].split("@")[0]: r["subscription"] for r in s.ctl_json("roster", "list", jid)}
+
+
+def test_an_account_returns_with_her_files_and_on_confirmation_with_her_ties(site, connect):
+    s, (anna, bert, cleo, dirk) = site, site.people
+    hall, other, chat = "hall@rooms." + s.domain, "other@rooms." + s.domain, "chat@light." + s.domain
+    link, content = share(s, b"photo" * 50000, anna), b"photo" * 50000
+    for contact, subscription in (bert, "both"), (cleo, "from"), (dirk, "to"):
+        s.ctl("roster", "subscription", anna, contact, subscription)
+    s.ctl("roster", "add", anna, bert, "--name", "<item subscription='both'/> & more")
+    for kind, room, affiliation in [("muc", hall, "admin"), ("muc", other, "member"),
+                                    ("muc-light", chat, "member")]:
+        s.ctl(kind, "create", room, bert)
+        s.ctl(kind, "affiliation", room, anna, affiliation)
+    s.ctl("group", "create", s.domain, "staff")
+    s.ctl("group", "add", s.domain, "staff", anna)
+    s.ctl("admin", "grant", anna)
+    c = connect(s.accounts[0], server=s)
+    c.iq("set", "<enable xmlns='urn:xmpp:push:0' jid='push.else.where' node='n'/>")
+    assert "push.else.where" in s.ctl("storage", "export", anna).stdout
+    s.ctl("backup", "--all", s.path("backup"))
+    for jid in anna, cleo:
+        s.ctl("account", "unregister", jid)
+    s.account("cleo")
+    s.ctl("muc", "destroy", other)
+    s.ctl("muc", "create", other, bert)
+
+    done = restore(s, anna)
+    assert done.returncode == 0, done.stderr
+    assert all(name in done.stdout for name in (bert, hall, chat, "staff", "--yes")), done.stdout
+    assert get(s, link).body == content and len(s.ctl_json("upload", "files", anna)) == 1
+    assert set(subscriptions(s, anna).values()) == {"none"} and subscriptions(s, bert).get("anna") != "both"
+    assert "& more" in s.ctl("roster", "list", anna).stdout
+    assert affiliations(s, hall) == affiliations(s, chat) == {"bert": "owner"}
+    assert s.ctl_json("group", "show", s.domain, "staff") == []
+
+    done = restore(s, anna, "--yes", "--except", dirk)
+    assert done.returncode == 0, done.stderr
+    assert subscriptions(s, anna) == {"bert": "both", "cleo": "none", "dirk": "none"}
+    assert subscriptions(s, bert) == {"anna": "both"}
+    assert [affiliations(s, room).get("anna") for room in (hall, other, chat)] == ["admin", None, "member"]
+    assert anna in s.ctl("group", "show", s.domain, "staff").stdout
+    assert anna not in s.ctl("admin", "grants").stdout
+    assert "push.else.where" not in s.ctl("storage", "export", anna).stdout
+
+    assert restore(s, anna, "--update").returncode == 0 and subscriptions(s, anna)["bert"] == "both"
+    assert "new holder" in restore(s, cleo, "--update").stderr and subscriptions(s, cleo) == {}
+    assert restore(s, cleo, "--update", "--same-holder").returncode == 0 and "anna" in subscriptions(s, cleo)
+
+
+def test_a_backup_without_files_still_restores_the_account(site):
+    anna = site.people[0]
+    link = share(site, b"photo", anna)
+    site.ctl("backup", site.path("backup"))
+    site.ctl("account", "unregister", anna)
+    done = restore(site, anna)
+    assert done.returncode == 0 and "backup --all" in done.stderr, done.stderr
+    assert get(site, link).status == 404
+
+
+@pytest.mark.parametrize("kind, host", [("muc", "rooms."), ("muc-light", "light.")])
+def test_one_room_is_restored(site, connect, kind, host):
+    s, (anna, bert, cleo, dirk) = site, site.people
+    room = "hall@" + host + s.domain
+    s.ctl(kind, "create", room, anna, "colour=blue" if kind == "muc-light" else "roomname=blue")
+    for member in bert, cleo, dirk:
+        s.ctl(kind, "affiliation", room, member, "member")
+    bans = {"troll": "outcast"} if kind == "muc" else {}
+    if bans:
+        s.ctl("muc", "affiliation", room, "troll@else.where", "outcast")
+    c = connect(s.accounts[0], server=s, presence="")
+    if kind == "muc":
+        c.send("<presence to='%s/anna'><x xmlns='http://jabber.org/protocol/muc'/></presence>" % room)
+    c.send("<message type='groupchat' id='m' to='%s'><body>the minutes</body></message>" % room)
+    c.until(lambda e: e.get("id") == "m")
+    s.ctl("backup", s.path("backup"))
+    assert "exists" in restore(s, room).stderr and "has no room" in restore(s, "no" + room).stderr
+    s.ctl(kind, "destroy", room)
+    s.ctl("account", "unregister", cleo)
+    s.account("cleo")
+
+    done = restore(s, room)
+    assert bert in done.stdout and done.returncode == (0 if kind == "muc" else 1), done.stderr
+    if kind == "muc":
+        assert affiliations(s, room) == bans
+    done = restore(s, room, "--yes", "--except", dirk)
+    assert done.returncode == 0, done.stderr
+    assert affiliations(s, room) == {"anna": "owner", "bert": "member", **bans}
+    assert "blue" in s.ctl(kind, "config", room).stdout
+    assert "the minutes" in s.ctl("mam", "messages", room).stdout
+
+    s.ctl(kind, "destroy", room)
+    s.ctl(kind, "create", room, dirk)
+    assert "new holder" in restore(s, room, "--yes").stderr and affiliations(s, room) == {"dirk": "owner"}
+
+
 def test_a_users_retention_returns_only_with_a_new_account(make_server):
     def kept():
         return {r["with"]: r["days"] for r in s.command("mam retention", address=anna)["rows"] if r["days"]}
@@ -142,7 +259,7 @@ def test_the_data_of_a_person_from_a_directory_is_restored_and_outlasts_her_entr
         assert "no such account" in s.ctl("roster", "list", anna.jid, check=False).stderr
 
 
-def test_an_account_of_single_sign_on_is_restored_after_her_next_login(make_server):
+def test_an_account_of_single_sign_on_is_restored_when_she_has_her_address_again(make_server):
     with contextlib.closing(oidc.Provider()) as p:
         s = make_server(oidc.config(p.settings()), start=False)
         s.http = s.add_http()
@@ -153,9 +270,10 @@ def test_an_account_of_single_sign_on_is_restored_after_her_next_login(make_serv
         s.ctl("roster", "add", anna, "friend@else.where")
         s.ctl("backup", s.path("backup"))
         s.ctl("account", "unregister", anna)
-        assert "let her log in" in restore(s, anna).stderr
-        oidc.Visitor(s, p).log_in(subject)
-        assert restore(s, anna, "--update").returncode == 0
+        assert "oidc link" in restore(s, anna).stderr
+        s.ctl("oidc", "link", anna, subject)
+        assert "new holder" in restore(s, anna, "--update").stderr
+        assert restore(s, anna, "--update", "--same-holder").returncode == 0
         assert "friend@else.where" in s.ctl("roster", "list", anna).stdout
 
 
