@@ -113,6 +113,7 @@ PKG_CHECK_MODULES([SQLITE], [sqlite3])
 PKG_CHECK_MODULES([ZLIB], [zlib])
 PKG_CHECK_MODULES([ARCHIVE], [libarchive >= 3.3.3])
 PKG_CHECK_MODULES([NETTLE], [nettle])
+PKG_CHECK_MODULES([PCRE2], [libpcre2-8 >= 10.30])
 PKG_CHECK_MODULES([URING], [liburing >= 2.3])
 # libunistring brings no .pc file.
 AC_CHECK_HEADER([unistr.h], [AC_CHECK_LIB([unistring], [u8_mbsnlen], [UNISTRING_LIBS=-lunistring])])

@@ -45,6 +45,7 @@ BuildRequires:  librabbitmq-devel
 BuildRequires:  libxcrypt-devel
 BuildRequires:  mariadb-connector-c-devel
 BuildRequires:  nettle-devel
+BuildRequires:  pcre2-devel
 BuildRequires:  openldap-devel
 BuildRequires:  pam-devel
 BuildRequires:  pkgconf-pkg-config

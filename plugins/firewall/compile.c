@@ -27,6 +27,15 @@ static const char *copy_part(struct mk_arena *a, struct mk_str s)
 	return s.n != 0 ? mk_arena_strndup(a, s.p, s.n) : NULL;
 }
 
+static struct mk_conf_list copy_list(struct mk_arena *a, const struct mk_conf_list *list)
+{
+	const char **v = mk_arena_alloc(a, (list->n + 1) * sizeof *v);
+
+	for (uint32_t k = 0; k < list->n; k++)
+		v[k] = mk_arena_strdup(a, list->v[k]);
+	return (struct mk_conf_list){ v, list->n };
+}
+
 static bool parse_address(struct mk_arena *a, const char *text, struct address_pattern *p)
 {
 	size_t bare = strcspn(text, "/"), at = strcspn(text, "@"), begin = at < bare ? at + 1 : 0;
@@ -109,12 +118,17 @@ static bool types_fit_kinds(const struct rule *r)
 static const char *compile_rule(struct mk_arena *a, const struct mk_conf_entry *entry, struct rule *r)
 {
 	const struct rule_conf *c = entry->values;
+	const char *const patterns[PARTS] = { c->from_user, c->from_domain, c->from_resource, c->to_user,
+		c->to_domain, c->to_resource };
 	const char *error;
 
 	*r = (struct rule){ .name = mk_arena_strdup(a, entry->name),
 		.message = copy_part(a, mk_strz(c->message)),
 		.directions = mask_of(&c->direction, DIRECTIONS), .kinds = mask_of(&c->kind, KINDS),
 		.types = mask_of(&c->type, TYPES), .has_text = c->text.n != 0,
+		.to_domain_kinds = mask_of(&c->to_domain_kind, DOMAIN_KINDS),
+		.from_host_types = copy_list(a, &c->from_host_type),
+		.to_host_types = copy_list(a, &c->to_host_type), .judges_inviters = c->invitations,
 		.has_only_addresses = c->kind.n + c->type.n + c->payload.n + c->text.n == 0,
 		.logs = c->log || c->action == LOG, .action = (enum action)c->action,
 		.per = (enum scope)c->per, .rate = c->rate, .period_ms = c->period };
@@ -122,7 +136,10 @@ static const char *compile_rule(struct mk_arena *a, const struct mk_conf_entry *
 		return "direction is empty";
 	if (c->type.n != 0 && !types_fit_kinds(r))
 		return "one of its types does not exist for its kind of stanza";
-	if (c->from.n + c->to.n + c->kind.n + c->type.n + c->payload.n + c->text.n == 0 &&
+	if ((error = patterns_new(a, patterns, &r->patterns)) != NULL)
+		return error;
+	if (r->has_only_addresses && r->patterns == NULL &&
+	    c->from.n + c->to.n + c->from_host_type.n + c->to_host_type.n + c->to_domain_kind.n == 0 &&
 	    (c->action == DROP || c->action == BOUNCE))
 		return "it has no condition; to stop all stanzas, write from: \"*\"";
 	for (uint32_t k = 0; k < c->text.n; k++)
@@ -177,6 +194,8 @@ struct rules *rules_compile(const struct settings *c)
 
 void rules_free(struct rules **r)
 {
+	for (uint32_t k = 0; k < (*r)->n; k++)
+		patterns_free(&(*r)->v[k].patterns);
 	phrases_free(&(*r)->phrases);
 	mk_arena_free(&(*r)->arena);
 	mk_free(*r);

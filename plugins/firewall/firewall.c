@@ -25,6 +25,21 @@ static const struct mk_conf_item rule_items[] = {
 		"Senders as [USER@]DOMAIN[/RESOURCE]. USER and RESOURCE may contain *. DOMAIN is a name, "
 		"*.NAME, *, (local) or (remote). Empty: all."),
 	MK_CONF_LST(struct rule_conf, to, "", NULL, "Recipients, in the same form. Empty: all."),
+	MK_CONF_STR(struct rule_conf, from_user, NULL,
+		"A regular expression (PCRE2) to find in the sender's user name. In all patterns of a rule, "
+		"groups of the same name must capture the same text."),
+	MK_CONF_STR(struct rule_conf, from_domain, NULL, "A regular expression for the sender's domain."),
+	MK_CONF_STR(struct rule_conf, from_resource, NULL, "A regular expression for the sender's resource."),
+	MK_CONF_STR(struct rule_conf, to_user, NULL, "A regular expression for the recipient's user name."),
+	MK_CONF_STR(struct rule_conf, to_domain, NULL, "A regular expression for the recipient's domain."),
+	MK_CONF_STR(struct rule_conf, to_resource, NULL,
+		"A regular expression for the recipient's resource."),
+	MK_CONF_LST(struct rule_conf, from_host_type, "", NULL,
+		"Host types of the sender. A service has that of its domain, a component none. Empty: all."),
+	MK_CONF_LST(struct rule_conf, to_host_type, "", NULL, "Host types of the recipient. Empty: all."),
+	MK_CONF_LST(struct rule_conf, to_domain_kind, "", DOMAIN_KINDS,
+		"Whether the recipient is at a domain of this server, at one of its services, at a "
+		"component, or elsewhere. Empty: all."),
 	MK_CONF_LST(struct rule_conf, kind, "", KINDS, "Kinds of stanzas. Empty: all."),
 	MK_CONF_LST(struct rule_conf, type, "", TYPES, "Types of stanzas. Empty: all."),
 	MK_CONF_LST(struct rule_conf, payload, "", NULL,
@@ -42,6 +57,8 @@ static const struct mk_conf_item rule_items[] = {
 	MK_CONF_STR(struct rule_conf, message, NULL, "The text of that error."),
 	MK_CONF_B(struct rule_conf, log, "no",
 		"Also log the stanzas that the rule acts on, without content."),
+	MK_CONF_B(struct rule_conf, invitations, "yes",
+		"Also applies to an invitation through a room, as if the inviter wrote to the invited user."),
 	{ 0 }
 };
 static const struct mk_conf_schema rule_schema = MK_CONF_SCHEMA(struct rule_conf, rule_items);
@@ -96,6 +113,17 @@ static void log_match(struct mk_inst *i, const struct rule *r, const struct cand
 			"rule=%s", r->name);
 }
 
+static void log_undecided(struct mk_inst *i, struct candidate *c)
+{
+	const struct firewall *f = mk_inst_data(i);
+	const char *name = c->undecided->name;
+
+	c->undecided = NULL;
+	if (mk_rate_take(f->log_lines, "/undecided", 1, LOG_PERIOD_MS, mk_now_usec() / 1000))
+		mk_log(i, MK_WARN, "a pattern of a firewall rule has reached its limit",
+			"rule=%s from=%s to=%s", name, mk_jid_full(c->from), mk_jid_full(c->to));
+}
+
 enum occasion { FIRST_CHECK, REPLAY, INVITER };
 
 /*
@@ -109,8 +137,13 @@ static const struct rule *run_rules(struct mk_inst *i, struct candidate *c, enum
 	for (uint32_t k = 0; k < f->rules->n; k++) {
 		struct rule *r = &f->rules->v[k];
 
-		if ((occasion == INVITER && (r->action == LIMIT || r->action == LOG)) ||
-		    !rule_matches(f->rules, k, c))
+		if (occasion == INVITER && (r->action == LIMIT || r->action == LOG || !r->judges_inviters))
+			continue;
+		const bool matches = rule_matches(f->rules, k, c);
+
+		if (c->undecided != NULL)
+			log_undecided(i, c);
+		if (!matches)
 			continue;
 		r->matched++;
 		/* A replayed stanza may be in the count already, which other nodes keep over a crash. */
@@ -134,17 +167,11 @@ static enum mk_verdict verdict_of(const struct rule *r, struct mk_ev_stanza *ev)
 	return r == NULL ? MK_NEXT : r->action == DROP ? MK_DROP : mk_ev_refuse(ev, r->error, r->message);
 }
 
-static bool is_component(struct mk_inst *i, const struct mk_jid *j)
-{
-	struct mk_inst *component;
-
-	return mk_service_get(i, "components", 1, &component) != NULL && mk_claim_is_of(component, j);
-}
-
 static enum mk_verdict filter(struct mk_inst *i, struct mk_ev_stanza *ev, enum direction direction)
 {
 	struct firewall *f = mk_inst_data(i);
-	struct candidate c = { .stanza = ev->stanza, .from = ev->from, .to = ev->to, .direction = direction };
+	struct candidate c = { .inst = i, .stanza = ev->stanza, .from = ev->from, .to = ev->to,
+		.direction = direction };
 	enum mk_verdict verdict;
 
 	if (!(f->directions & 1U << direction) || ev->from == NULL ||
@@ -162,7 +189,7 @@ static enum mk_verdict filter(struct mk_inst *i, struct mk_ev_stanza *ev, enum d
 static const struct rule *judge_inviter(struct mk_inst *i, const struct mk_stanza *s,
 	const struct mk_jid *inviter, const struct mk_jid *user)
 {
-	struct candidate c = { .stanza = s, .from = inviter, .to = user };
+	struct candidate c = { .inst = i, .stanza = s, .from = inviter, .to = user };
 	const struct rule *r = NULL;
 
 	c.direction = mk_domain_type(inviter) != NULL ? FROM_CLIENT
@@ -218,11 +245,11 @@ static int check_adder(struct mk_inst *i, struct mk_store *, const struct mk_roo
 static bool stops_all(struct mk_inst *i, const struct mk_jid *user, const struct mk_jid *room)
 {
 	struct firewall *f = mk_inst_data(i);
+	struct candidate c = { .inst = i, .from = user, .to = room };
 	bool is_stopped;
 
 	pthread_rwlock_rdlock(&f->lock);
-	is_stopped = rules_stop_all(f->rules, FROM_CLIENT, user, room) ||
-		rules_stop_all(f->rules, TO_SERVICE, user, room);
+	is_stopped = rules_stop_all(f->rules, FROM_CLIENT, &c) || rules_stop_all(f->rules, TO_SERVICE, &c);
 	pthread_rwlock_unlock(&f->lock);
 	return is_stopped;
 }
@@ -230,7 +257,7 @@ static bool stops_all(struct mk_inst *i, const struct mk_jid *user, const struct
 static uint16_t iq_refusal(struct mk_inst *i, const struct mk_stanza *iq)
 {
 	struct firewall *f = mk_inst_data(i);
-	struct candidate c = { .stanza = iq, .from = mk_stanza_from(iq), .to = mk_stanza_to(iq),
+	struct candidate c = { .inst = i, .stanza = iq, .from = mk_stanza_from(iq), .to = mk_stanza_to(iq),
 		.direction = FROM_CLIENT };
 	const struct rule *r;
 	uint16_t error;

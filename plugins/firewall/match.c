@@ -1,7 +1,8 @@
 /*
  * firewall/match.c - whether a rule matches a stanza
  *
- * Nothing backtracks: the time for one pattern is linear in the size of what it is compared with.
+ * Nothing here backtracks: the time for one address or phrase is linear in the size of what it is compared
+ * with. patterns.c bounds the regular expressions.
  */
 #include "rules.h"
 
@@ -56,6 +57,59 @@ static bool address_matches(const struct addresses *list, const struct mk_jid *j
 	return list->n == 0;
 }
 
+bool is_component(struct mk_inst *i, const struct mk_jid *j)
+{
+	struct mk_inst *component;
+
+	return mk_service_get(i, "components", 1, &component) != NULL && mk_claim_is_of(component, j);
+}
+
+static enum domain_kind domain_kind_of(struct mk_inst *i, const struct mk_jid *j)
+{
+	return mk_domain_type(j) != NULL ? OWN_DOMAIN : !mk_claim_is_here(j) ? OTHER_DOMAIN
+		: is_component(i, j) ? COMPONENT : SERVICE;
+}
+
+/* A service has the host type of its domain. */
+static bool host_type_matches(const struct mk_conf_list *list, struct mk_inst *i, const struct mk_jid *j)
+{
+	struct mk_jid *domain = NULL;
+	const char *type;
+
+	if (list->n == 0)
+		return true;
+	if (domain_kind_of(i, j) == SERVICE && mk_jid_parse(mk_claim_domain(j), &domain) == 0)
+		j = domain;
+	type = mk_domain_type(j);
+	mk_jid_unref(&domain);
+	for (uint32_t k = 0; k < list->n; k++)
+		if (mk_streq(list->v[k], type))
+			return true;
+	return false;
+}
+
+/* If a pattern reaches its limit, no rule lets the stanza pass for it, and every other rule applies. */
+static bool patterns_hold(const struct rule *r, struct candidate *c)
+{
+	const struct mk_str parts[PARTS] = { mk_jid_local(c->from), mk_jid_domain(c->from),
+		mk_jid_resource(c->from), mk_jid_local(c->to), mk_jid_domain(c->to), mk_jid_resource(c->to) };
+	const enum outcome outcome = patterns_match(r->patterns, parts);
+
+	if (outcome == UNDECIDED)
+		c->undecided = r;
+	return outcome == MATCHES || (outcome == UNDECIDED && r->action != PASS);
+}
+
+static bool addresses_match(const struct rule *r, struct candidate *c)
+{
+	return address_matches(&r->from, c->from) && address_matches(&r->to, c->to) &&
+		host_type_matches(&r->from_host_types, c->inst, c->from) &&
+		host_type_matches(&r->to_host_types, c->inst, c->to) &&
+		(r->to_domain_kinds == UINT32_MAX ||
+		 (r->to_domain_kinds & 1U << domain_kind_of(c->inst, c->to))) &&
+		(r->patterns == NULL || patterns_hold(r, c));
+}
+
 static bool payload_matches(const struct rule *r, const struct mk_stanza *s)
 {
 	for (uint32_t k = 0; k < r->payloads_n; k++)
@@ -92,8 +146,7 @@ bool rule_matches(const struct rules *rules, uint32_t index, struct candidate *c
 	if (type == MK_TYPE_NONE && mk_stanza_kind(s) == MK_MESSAGE)
 		type = MK_TYPE_NORMAL;
 	if (!(r->directions & 1U << c->direction) || !(r->kinds & 1U << (mk_stanza_kind(s) - MK_MESSAGE)) ||
-	    !(r->types & 1U << type) || !address_matches(&r->from, c->from) ||
-	    !address_matches(&r->to, c->to) || !payload_matches(r, s))
+	    !(r->types & 1U << type) || !payload_matches(r, s) || !addresses_match(r, c))
 		return false;
 	if (r->has_text && !c->is_searched) {
 		search(rules->phrases, mk_stanza_elem(s), false, &c->with_phrase);
@@ -102,12 +155,10 @@ bool rule_matches(const struct rules *rules, uint32_t index, struct candidate *c
 	return !r->has_text || rule_set_has(&c->with_phrase, index);
 }
 
-bool rules_stop_all(const struct rules *rules, enum direction direction, const struct mk_jid *from,
-	const struct mk_jid *to)
+bool rules_stop_all(const struct rules *rules, enum direction direction, struct candidate *c)
 {
 	for (const struct rule *r = rules->v; r < rules->v + rules->n; r++) {
-		if (!(r->directions & 1U << direction) || !address_matches(&r->from, from) ||
-		    !address_matches(&r->to, to))
+		if (!(r->directions & 1U << direction) || !addresses_match(r, c))
 			continue;
 		if (r->action == PASS)
 			return false;

@@ -6,6 +6,7 @@
 
 #include <meerkat/plugin.h>
 
+#include "patterns.h"
 #include "phrases.h"
 
 /* Each list of words is in the order of its enum. */
@@ -15,16 +16,20 @@ enum direction { FROM_CLIENT, FROM_REMOTE, FROM_COMPONENT, TO_ACCOUNT, TO_SERVIC
 enum action { PASS, DROP, BOUNCE, LIMIT, LOG };
 #define SCOPES "sender|domain|recipient|rule"
 enum scope { PER_SENDER, PER_DOMAIN, PER_RECIPIENT, PER_RULE };
+#define DOMAIN_KINDS "domain|service|component|other"
+enum domain_kind { OWN_DOMAIN, SERVICE, COMPONENT, OTHER_DOMAIN };
 #define KINDS "message|presence|iq"
 #define TYPES "available|error|chat|groupchat|headline|normal|unavailable|probe|subscribe|subscribed|" \
 	"unsubscribe|unsubscribed|get|set|result"
 
 struct rule_conf {
 	struct mk_conf_list direction, from, to, kind, type, payload, text;
+	struct mk_conf_list from_host_type, to_host_type, to_domain_kind;
+	const char *from_user, *from_domain, *from_resource, *to_user, *to_domain, *to_resource;
 	int action, per;
 	int64_t rate, period;
 	const char *error, *message;
-	bool log;
+	bool log, invitations;
 };
 struct settings { struct mk_conf_map rules; struct mk_conf_list deny_logins; };
 
@@ -32,11 +37,13 @@ struct addresses { uint32_t n; struct address_pattern *v; };
 
 struct rule {
 	const char *name, *message;
-	uint32_t directions, kinds, types;     /* bit masks                     */
+	uint32_t directions, kinds, types, to_domain_kinds;    /* bit masks     */
 	struct addresses from, to;
+	struct mk_conf_list from_host_types, to_host_types;
+	struct patterns *patterns;     /* or NULL                               */
 	struct payload_pattern *payloads;
 	uint32_t payloads_n;
-	bool has_text, logs;
+	bool has_text, logs, judges_inviters;
 	bool has_only_addresses;       /* no condition on the stanza itself     */
 	enum action action;
 	enum scope per;
@@ -55,10 +62,12 @@ struct rules {
 
 /* A stanza on its way through the rules. Its text is searched once, when a rule first needs that. */
 struct candidate {
+	struct mk_inst *inst;
 	const struct mk_stanza *stanza;
 	const struct mk_jid *from, *to;
 	enum direction direction;
 	bool is_searched;
+	const struct rule *undecided;  /* the last one whose patterns reached a limit, or NULL */
 	struct rule_set with_phrase;
 };
 
@@ -77,9 +86,9 @@ struct address_pattern {
 };
 struct payload_pattern { const char *xmlns, *name; /* NULL: any */ };
 
+bool is_component(struct mk_inst *i, const struct mk_jid *j);
 bool rule_matches(const struct rules *rules, uint32_t index, struct candidate *c);
-/* Whether the rules stop every stanza between the two addresses in that direction. */
-bool rules_stop_all(const struct rules *rules, enum direction direction, const struct mk_jid *from,
-	const struct mk_jid *to);
+/* Whether the rules stop every stanza between the addresses of c in that direction. c needs no stanza. */
+bool rules_stop_all(const struct rules *rules, enum direction direction, struct candidate *c);
 
 #endif

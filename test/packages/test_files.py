@@ -15,7 +15,7 @@ from mk.server import BUILD, ROOT, is_sanitized
 LIBRARIES = {"ld-linux-x86", "libc", "libcurl-gnutls", "libevent", "libgmp", "libgnutls", "libhogweed",
              "libidn", "libidn2", "libjansson", "libm", "libnettle", "libpam", "libresolv", "libsqlite3",
              "libevent_core", "libqrencode", "libunbound", "libxml2", "libyaml", "libz",
-             "libarchive", "libunistring", "liburing"}
+             "libarchive", "libpcre2", "libunistring", "liburing"}
 
 
 def read(*path):

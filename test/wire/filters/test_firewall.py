@@ -186,3 +186,49 @@ def test_the_nodes_of_a_cluster_count_together(connect):
         for a, b in (alice, bob), (bob, alice):
             a.message(b.jid, "another offer")
             assert error(next_error(a)) == ("wait", "resource-constraint")
+
+
+# ---- regular expressions, host types and kinds of domains ---------------------------------------------
+
+def test_conditions_on_parts_of_addresses(s, connect):
+    cases = [({"from_user": "^pat-"}, 4), ({"from_user": "^tern"}, 0), ({"from_user": r"-\w\w$"}, 4),
+             ({"from_resource": "^phone$", "from_domain": r"\.test$"}, 4), ({"to_user": "^$"}, 1),
+             ({"to_resource": "."}, 1), ({"to_domain": "^irc[.]"}, 1),
+             ({"from_user": "-(?<n>.+)", "to_user": "-(?<n>.+)"}, 1),
+             ({"from_domain": "^(?<d>.+)$", "to_domain": "[.](?<d>.+)$"}, 2),
+             ({"from_user": "(?<n>x)?", "to_user": "^(?<n>.*)$"}, 1),
+             ({"from_host_type": ["people"]}, 4), ({"from_host_type": ["strangers"]}, 0),
+             ({"to_host_type": ["people"]}, 2), ({"to_domain_kind": ["domain"]}, 1),
+             ({"to_domain_kind": ["service"], "to_user": "room"}, 1),
+             ({"to_domain_kind": ["component", "other"]}, 2)]
+    apply(s, **{"r%d" % k: dict(rule, text=["probe"], action="log") for k, (rule, _) in enumerate(cases)})
+    c = connect(s.account("pat-7\u00e4"), "phone", server=s)
+    with Component(s, s.component_port, "irc.meerkat.test").login("shared"):
+        for to in ("x-7\u00e4@meerkat.test/a", "room-8@conference.meerkat.test", "irc.meerkat.test",
+                   "y@far.invalid"):
+            c.send("<message type='error' to='%s'><body>probe</body></message>" % to)
+        c.barrier()
+    assert [(rule, n) for (rule, _), (n, _) in zip(cases, counters(s).values())] == cases
+
+
+def test_a_pattern_at_its_limit_lets_nothing_barred_pass(s, connect):
+    slow = "^(a|aa)+$"
+    apply(s, exempt={"from_resource": slow, "action": "pass"},
+          other={"from_resource": slow, "to_user": "^nobody$", "action": "drop"},
+          barred={"from_resource": slow, "kind": ["message"], "action": "bounce"})
+    alice, bob = s.account(), connect(s.account(), server=s)
+    for resource in "aaaa", "aaab":
+        connect(alice, resource, server=s).message(bob.jid, resource)
+        assert next_body(bob) == resource
+    long = connect(alice, "a" * 80 + "b", server=s)
+    long.message(bob.jid, "barred")
+    assert error(next_error(long))[1] == "policy-violation"
+    s.wait_log("a pattern of a firewall rule has reached its limit.* rule=exempt")
+
+
+@pytest.mark.parametrize("pattern, why", [
+    ("(", "missing closing parenthesis"), (r"\C", "no regular expression"),
+    ("".join("(?<n%d>.)" % k for k in range(17)), "more than 16 named groups")], ids=range(3))
+def test_a_wrong_pattern_is_refused(s, pattern, why):
+    configure(s, wrong={"to_user": pattern, "action": "drop"})
+    assert why in check(s).stderr

@@ -50,7 +50,7 @@ OTHERWISE = {
 BUILT = {os.path.basename(p)[:-3]: p for p in glob.glob(os.path.join(BUILD, "modules", "*.so"))}
 SELF_CONTAINED = {"c", "m", "dl", "pthread", "gcc_s", "asan", "tsan", "ubsan", "gnutls", "z", "jansson",
                   "crypt", "nettle", "hogweed", "gmp", "idn", "idn2", "unistring", "xml2", "qrencode",
-                  "archive"}
+                  "archive", "pcre2-8"}
 
 
 def problems(s, **args):
