@@ -205,7 +205,8 @@ static const struct mistake mistakes[] = {
 	  "'.', '_', '-' and inner spaces, begin with a letter or digit, at most 253 bytes\n" },
 	{ "host_types: { people: { plugin: { roster: } } }\n", "m.yml:1:25: setting "
 	  "'host_types.people.plugin': unknown; did you mean 'plugins'? (allowed: auth, mechanisms, "
-	  "durability, max_resources, resource_conflict, legacy_session, compatibility, workarounds_off, plugins)\n" },
+	  "durability, max_resources, resource_conflict, legacy_session, invalid_from, compatibility, "
+	  "workarounds_off, plugins)\n" },
 	{ "host_types: { people: { plugins: [roster] } }\n", "m.yml:1:34: setting "
 	  "'host_types.people.plugins': expected entries by name, found a list\n" },
 	{ "host_types: { people: { plugins: { roster: on } } }\n", "m.yml:1:44: setting "

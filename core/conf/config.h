@@ -41,6 +41,7 @@ struct mk_config_type {                /* host_types: NAME:                 */
 	int64_t max_resources;
 	int resource_conflict;         /* replace|refuse|replace_oldest         */
 	bool legacy_session;           /* <session/> is a stream feature        */
+	int invalid_from;              /* 0 reject, 1 strip                     */
 	int compatibility;             /* 0 none, 1 mongooseim                  */
 	struct mk_conf_list workarounds_off;
 	const struct mk_node *node;

@@ -250,6 +250,9 @@ static const struct mk_conf_item type_items[] = {
 		"above max_resources ends the oldest session."),
 	BOOL(struct mk_config_type, "legacy_session", legacy_session, LIVE, "yes",
 		"Stream features include <session/>, which clients of RFC 3921 need."),
+	WORD(struct mk_config_type, "invalid_from", invalid_from, LIVE, "reject", "reject|strip",
+		"What happens if a client names another address than its own as `from` of a stream or a "
+		"stanza: the stream ends, or the attribute is ignored."),
 	WORD(struct mk_config_type, "compatibility", compatibility, LIVE, "none", "none|mongooseim",
 		"With mongooseim, clients and scripts get the answers that MongooseIM gives, also where "
 		"these depart from a specification."),

@@ -206,6 +206,7 @@ void mk_type_settings(struct mk_host_type *t, const struct mk_config_type *c)
 	atomic_store(&t->durability, c->durability);
 	atomic_store(&t->resource_conflict, c->resource_conflict);
 	atomic_store(&t->hides_session, !c->legacy_session);
+	atomic_store(&t->strips_from, c->invalid_from == 1);
 	t->workarounds_off = c->workarounds_off;
 	atomic_store(&t->max_resources, c->max_resources);
 	mk_type_set_emulation(t, c->compatibility == 1);

@@ -91,7 +91,7 @@ struct mk_host_type {
 	/* settings, replaced on reload (int-sized: read any time) */
 	_Atomic int durability, resource_conflict;
 	_Atomic int64_t max_resources;
-	_Atomic bool emulates_mongooseim, hides_session;
+	_Atomic bool emulates_mongooseim, hides_session, strips_from;
 	struct mk_conf_list auth, mechanisms;  /* main thread; copied to dispatch */
 	struct mk_conf_list workarounds_off;   /* main thread                   */
 	_Atomic bool workarounds[MK_WORKAROUNDS_MAX];  /* plugin/workaround.h   */

@@ -67,7 +67,7 @@ void mk_client_opened(struct mk_stream *st, const struct mk_stream_header *h)
 	}
 	/* A user in 'from' must be of this domain (XEP-0388 2.1). Anything else is ignored, as it grants
 	 * nothing: Net::XMPP writes its host name there. */
-	if (h->from != NULL) {
+	if (h->from != NULL && !atomic_load(&d->type->strips_from)) {
 		struct mk_jid *from = NULL;
 		bool ok = mk_jid_parsez(h->from, &from) < 0 || from->local_n == 0 ||
 			(st->jid != NULL && mk_stream_workaround_at(st, MK_WA_STRICT_STREAMS)
@@ -279,7 +279,8 @@ void mk_client_stanza(struct mk_stream *st, struct mk_session *ses, struct mk_st
 		st->conn->is_newcomer = false;
 	if (MK_UNLIKELY(st->flags & MK_ST_AWAITS_SESSION))
 		mk_mongooseim_session_begins(st);
-	if (given->from != NULL && !is_own(st, given->from->value)) {
+	if (given->from != NULL && !is_own(st, given->from->value) &&
+	    !atomic_load(&st->domain->type->strips_from)) {
 		mk_stanza_unref(&s);
 		mk_stream_fail(st, "invalid-from", NULL);
 		return;

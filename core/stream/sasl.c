@@ -954,7 +954,7 @@ static bool finished(struct mk_stream *st, enum mk_sasl_result r)
 	case MK_SASL_OK:
 		mk_assert(x->user != NULL);
 		/* XEP-0388 2.2: the stream's 'from', if it had one, must agree. */
-		if (st->login->from != NULL && (x->sasl2 ||
+		if (st->login->from != NULL && !atomic_load(&st->domain->type->strips_from) && (x->sasl2 ||
 		    (mk_stream_workaround_at(st, MK_WA_STRICT_STREAMS) &&
 		     strchr(st->login->from, '@') != NULL))) {
 			struct mk_jid *j = NULL;
@@ -1304,7 +1304,7 @@ static void begin(struct mk_stream *st, const struct mk_elem *e, bool sasl2)
 	if (x->mech->state_bytes != 0)
 		x->state = mk_arena_alloc(a, x->mech->state_bytes);
 	fetch_connection(x, st);
-	if (sasl2)
+	if (sasl2 && !atomic_load(&st->domain->type->strips_from))
 		name_by_header(x, st->login->from);
 	st->login->sasl = x;
 	x->request = st->login->sasl2 = sasl2 ? mk_elem_copy(a, e) : NULL;
