@@ -57,11 +57,11 @@ static int check_owned(struct mk_store *st, const struct room *r, const struct r
 	int err;
 
 	EACH_AFFIL(e, r)
-		if (e->affil == AFFIL_OWNER &&
+		if (e->affil == AFFIL_OWNER && !owns_new_rooms(conf, e->jid) &&
 		    (owner == NULL || strcmp(mk_jid_full(e->jid), mk_jid_full(owner)) < 0))
 			owner = e->jid;
 	for (const struct affil_change *f = c->affils; f != NULL && owner == NULL; f = f->next)
-		if (f->affil == AFFIL_OWNER)
+		if (f->affil == AFFIL_OWNER && !owns_new_rooms(conf, f->jid))
 			owner = f->jid;
 	if (conf->max_rooms == 0 || owner == NULL || room_is_service_admin(r, owner))
 		return 0;

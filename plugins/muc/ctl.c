@@ -298,6 +298,7 @@ enum mk_verdict operator_make(struct mk_inst *i, struct mk_iq_req *q, const char
 	bare = mk_jid_to_bare(full);
 	r = room_open(i, mk_entity_find(mk_iq_to(q)));
 	r->is_unused = true;
+	affils_init(r, bare);
 	mk_metric_add(i, CREATED, 1);
 	c = room_change_new(r);
 	/* Apps would try to encrypt for a room that is listed as its own owner. */

@@ -179,6 +179,7 @@ static enum mk_verdict create_now(struct mk_inst *i, struct mk_ev_stanza *ev, bo
 	r->conf.is_persistent &= !is_temporary;
 	archive_by_default(r, &r->conf);
 	owner = mk_jid_to_bare(ev->from);
+	affils_init(r, owner);
 	mk_metric_add(i, CREATED, 1);
 	/* Who comes by the old protocol can't configure it (10.1.1). */
 	if (c->is_locked && join_of(ev) != NULL) {

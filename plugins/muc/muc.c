@@ -31,6 +31,14 @@ static const struct mk_conf_item items[] = {
 		"mongooseim'."),
 	MK_CONF_LST(struct muc_conf, admins, NULL, MK_SYNTAX_ADDRESS,
 		"Bare JIDs of users who are owners of every room."),
+	MK_CONF_LST(struct muc_conf, new_owners, NULL, MK_SYNTAX_ADDRESS,
+		"Users who own each new room, beside its creator. max_rooms does not hold for them."),
+	MK_CONF_LST(struct muc_conf, new_admins, NULL, MK_SYNTAX_ADDRESS,
+		"Users who are admins of each new room."),
+	MK_CONF_LST(struct muc_conf, new_members, NULL, MK_SYNTAX_ADDRESS,
+		"Users who are members of each new room."),
+	MK_CONF_LST(struct muc_conf, new_outcasts, NULL, MK_SYNTAX_ADDRESS,
+		"Users who are banned from each new room that they have not created."),
 	MK_CONF_B(struct muc_conf, is_locked, "yes",
 		"A new room is locked until its creator configures it or invites somebody. It also opens "
 		"after five minutes, unless an owner has asked for its settings."),
@@ -338,25 +346,39 @@ static const struct mk_table *const muc_tables[] = { &room_table, &affil_table, 
 
 static const char *const needs[] = { "?svc:archive/1", NULL };
 
+static int check_users(const struct mk_conf_view *v, struct mk_diag *d, const char *name,
+	const struct mk_conf_list *users)
+{
+	int err = 0;
+
+	for (uint32_t k = 0; k < users->n; k++) {
+		struct mk_jid *j = NULL;
+		bool ok = mk_jid_parsez(users->v[k], &j) == 0 && mk_jid_is_bare(j) && mk_jid_local(j).n != 0;
+
+		mk_jid_unref(&j);
+		if (!ok) {
+			mk_conf_refuse(v, d, name, "'%s' is not a bare address", users->v[k]);
+			err = -MK_EINVAL;
+		}
+	}
+	return err;
+}
+
 static int check(const struct mk_conf_view *v, struct mk_diag *d)
 {
 	const struct muc_conf *c = mk_conf_view_values(v);
+	const struct { const char *name; const struct mk_conf_list *users; } lists[] = {
+		{ "admins", &c->admins }, { "new_owners", &c->new_owners }, { "new_admins", &c->new_admins },
+		{ "new_members", &c->new_members }, { "new_outcasts", &c->new_outcasts } };
 	int err = password_check_settings(v, d);
 
 	if (!mk_claim_host_ok(c->host)) {
 		mk_conf_refuse(v, d, "host", "'%s' must have the form NAME.@HOST@", c->host);
 		err = -MK_EINVAL;
 	}
-	for (uint32_t k = 0; k < c->admins.n; k++) {
-		struct mk_jid *j = NULL;
-		bool ok = mk_jid_parsez(c->admins.v[k], &j) == 0 && mk_jid_is_bare(j) &&
-			mk_jid_local(j).n != 0;
-		mk_jid_unref(&j);
-		if (!ok) {
-			mk_conf_refuse(v, d, "admins", "'%s' is not a bare address", c->admins.v[k]);
+	for (size_t k = 0; k < sizeof lists / sizeof *lists; k++)
+		if (check_users(v, d, lists[k].name, lists[k].users) < 0)
 			err = -MK_EINVAL;
-		}
-	}
 	return err;
 }
 

@@ -60,6 +60,7 @@ struct muc_conf {
 	const char *host, *name;
 	int create;                    /* enum create                           */
 	struct mk_conf_list admins;    /* bare JIDs: owners of every room       */
+	struct mk_conf_list new_owners, new_admins, new_members, new_outcasts;
 	bool is_locked;                /* a new room, until it is configured    */
 	bool old_join;                 /* by the groupchat 1.0 protocol         */
 	int is_persistent, is_public;  /* new rooms: enum choice                */
@@ -230,6 +231,9 @@ struct shared {
 };
 /* What a new room begins with. */
 void config_init(struct config *c, const struct mk_inst *i);
+/* Gives a room that is not stored yet the affiliations of the settings, except to its creator. */
+void affils_init(struct room *r, const struct mk_jid *creator);
+bool owns_new_rooms(const struct muc_conf *m, const struct mk_jid *user);
 /* Counts searches and attempts at passwords. */
 struct mk_rate *muc_rates(const struct mk_inst *i);
 /* Whether the settings name jid as an administrator of all rooms. */

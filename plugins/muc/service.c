@@ -39,6 +39,37 @@ void config_init(struct config *c, const struct mk_inst *i)
 		config_protect(c);
 }
 
+static void set_affils(struct room *r, const struct mk_conf_list *users, enum affil a,
+	const struct mk_jid *creator)
+{
+	for (uint32_t k = 0; k < users->n; k++) {
+		struct mk_jid *user = NULL;
+
+		if (mk_jid_parsez(users->v[k], &user) == 0 && !mk_jid_bare_eq(user, creator))
+			room_set_affil(r, user, a, NULL, NULL);
+		mk_jid_unref(&user);
+	}
+}
+
+void affils_init(struct room *r, const struct mk_jid *creator)
+{
+	const struct muc_conf *m = mk_inst_conf(r->inst);
+
+	/* Of two lists that name a user, the one with fewer rights counts. */
+	set_affils(r, &m->new_owners, AFFIL_OWNER, creator);
+	set_affils(r, &m->new_admins, AFFIL_ADMIN, creator);
+	set_affils(r, &m->new_members, AFFIL_MEMBER, creator);
+	set_affils(r, &m->new_outcasts, AFFIL_OUTCAST, creator);
+}
+
+bool owns_new_rooms(const struct muc_conf *m, const struct mk_jid *user)
+{
+	for (uint32_t k = 0; k < m->new_owners.n; k++)
+		if (mk_str_eqz(mk_jid_bare(user), m->new_owners.v[k]))
+			return true;
+	return false;
+}
+
 struct config_limits muc_limits(struct mk_inst *i)
 {
 	const struct muc_conf *m = mk_inst_conf(i);
