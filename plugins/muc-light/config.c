@@ -12,6 +12,8 @@ static const struct mk_conf_item field_items[] = {
 	MK_CONF_E(struct field, type, "text", FIELD_TYPES, "What its values are."),
 	{ "default", MK_CONF_STRING, MK_CONF_RELOAD, offsetof(struct field, dflt), "", NULL,
 		"Its value in rooms where nobody has set it.", NULL },
+	MK_CONF_LST(struct field, values, NULL, NULL,
+		"The only values that it takes. Empty: all of its type."),
 	MK_CONF_E(struct field, means, "nothing", FIELD_MEANS,
 		"Which setting of the service a boolean field replaces in its room."),
 	{ 0 }
@@ -50,10 +52,20 @@ static bool is_number(struct mk_str value)
 	return strspn(text, "+-.0123456789eE") == value.n && (strtod(text, &end), *end == '\0');
 }
 
+static bool is_listed(const struct mk_conf_list *values, struct mk_str value)
+{
+	for (uint32_t k = 0; k < values->n; k++)
+		if (mk_str_eqz(value, values->v[k]))
+			return true;
+	return values->n == 0;
+}
+
 bool field_value_ok(const struct field *f, struct mk_str value)
 {
 	int64_t n;
 
+	if (!is_listed(&f->values, value))
+		return false;
 	switch ((enum field_type)f->type) {
 	case FIELD_INTEGER: return mk_parse_int(value, INT64_MIN, INT64_MAX, &n) == 0;
 	case FIELD_NUMBER: return is_number(value);

@@ -19,7 +19,7 @@ enum field_type { FIELD_TEXT, FIELD_INTEGER, FIELD_NUMBER, FIELD_BOOLEAN, FIELD_
 /* The service setting that a field overrides for its room. */
 enum field_means { MEANS_NOTHING, MEANS_ALL_CAN_INVITE, MEANS_ALL_CAN_CONFIGURE };
 #define FIELD_MEANS "nothing|all_can_invite|all_can_configure"
-struct field { int type, means; const char *dflt; };
+struct field { int type, means; const char *dflt; struct mk_conf_list values; };
 extern const struct mk_conf_schema field_schema;
 
 /* Returns the configured fields, or roomname and subject if there are none. */

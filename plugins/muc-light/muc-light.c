@@ -134,7 +134,8 @@ static int check(const struct mk_conf_view *v, struct mk_diag *d)
 			mk_conf_refuse(v, d, "fields", "'%s' can't be the name of a field", name);
 			err = -MK_EINVAL;
 		} else if (!field_value_ok(f, mk_strz(f->dflt))) {
-			mk_conf_refuse(v, d, "fields", "the default of %s is not of its type", name);
+			mk_conf_refuse(v, d, "fields", "the default of %s is not of its type, or not one of "
+				"its values", name);
 			err = -MK_EINVAL;
 		}
 	}
