@@ -44,9 +44,14 @@ static const struct mk_conf_item items[] = {
 };
 static const struct mk_conf_schema schema = MK_CONF_SCHEMA(struct announce_conf, items);
 
-struct mk_stanza *announcement(const struct mk_jid *domain, struct mk_str subject, struct mk_str text)
+struct mk_workaround wa_chat = MK_WORKAROUND("announce.chat", 0,
+	"The messages of `announce broadcast` have the type `chat`.");
+static struct mk_workaround *const workarounds[] = { &wa_chat, NULL };
+
+struct mk_stanza *announcement(const char *type, const struct mk_jid *from, struct mk_str subject,
+	struct mk_str text)
 {
-	struct mk_stanza *s = mk_stanza_new(MK_MESSAGE, NULL, domain, NULL);
+	struct mk_stanza *s = mk_stanza_new(MK_MESSAGE, type, from, NULL);
 	struct mk_elem *e = mk_stanza_root(s);
 
 	if (subject.n != 0)
@@ -79,5 +84,5 @@ static int start(struct mk_inst *i)
 MK_PLUGIN(announce, "announce", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0", .license = "BSD-2-Clause",
 	.summary = "Sends announcements to all users, and a message of the day.", .conf = &schema,
 	.tables = tables, .metrics = metrics, .commands = announce_commands, .load = line_load,
-	.start = start, .stop = broadcast_stop,
+	.start = start, .stop = broadcast_stop, .workarounds = workarounds,
 	.worker_start = line_worker_start, .worker_stop = line_worker_stop)

@@ -5,6 +5,7 @@
 #define ANNOUNCE_H
 
 #include <meerkat/plugin.h>
+#include <meerkat/workaround.h>
 
 struct announce_conf { int64_t rate; };
 /* An instance's data, which broadcast_start allocates. */
@@ -22,8 +23,10 @@ extern const struct mk_table motd_table;
 enum { S_DOMAIN, S_USER, S_ID, S_COLUMNS };
 extern const struct mk_table seen_table;
 
-/* Builds a message from domain, without a recipient. */
-struct mk_stanza *announcement(const struct mk_jid *domain, struct mk_str subject, struct mk_str text);
+extern struct mk_workaround wa_chat;
+/* Builds a message without a recipient. type may be NULL. */
+struct mk_stanza *announcement(const char *type, const struct mk_jid *from, struct mk_str subject,
+	struct mk_str text);
 
 /* Of the announcements that are not yet sent, for each worker or domain. */
 #define WAITING_BYTES (1 << 20)

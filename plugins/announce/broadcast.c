@@ -71,7 +71,10 @@ static int send_page(struct mk_inst *i, struct mk_store *st, struct mk_value *v,
 
 	if (found <= 0 || mk_jid_parse(mk_value_str(&v[B_SENDER]), &from) < 0)
 		return found;
-	s = announcement(from, mk_value_str(&v[B_SUBJECT]), mk_value_str(&v[B_TEXT]));
+	const bool is_chat = mk_workaround(i, &wa_chat) && !mk_str_eqz(mk_value_str(&v[B_NAME]), ALL);
+
+	s = announcement(is_chat ? "chat" : NULL, from, mk_value_str(&v[B_SUBJECT]),
+		mk_value_str(&v[B_TEXT]));
 	for (; sent < found && has_room; sent += has_room) {
 		if (mk_jid_make(users[sent], domain, MK_STR_NONE, &to) < 0)
 			continue;

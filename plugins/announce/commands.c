@@ -62,7 +62,7 @@ static struct call *call_read(struct mk_str bytes)
 		mk_free(c);
 		c = NULL;
 	} else if ((text = mk_json_text(mk_json_get(o, "text"), NULL)) != NULL) {
-		struct mk_stanza *open = announcement(c->domain,
+		struct mk_stanza *open = announcement(NULL, c->domain,
 			mk_strz(mk_json_text(mk_json_get(o, "subject"), "")), mk_strz(text));
 
 		c->s = mk_stanza_compact(open);        /* seals it, because all workers send it */

@@ -82,7 +82,7 @@ static void take_message(void *offer, const struct mk_value *row)
 	struct mk_jid *domain = NULL;
 
 	if (row[M_ID].as.i == o->id && mk_jid_parse(mk_value_str(&row[M_DOMAIN]), &domain) == 0)
-		o->s = announcement(domain, mk_value_str(&row[M_SUBJECT]), mk_value_str(&row[M_TEXT]));
+		o->s = announcement(NULL, domain, mk_value_str(&row[M_SUBJECT]), mk_value_str(&row[M_TEXT]));
 	mk_jid_unref(&domain);
 }
 

@@ -463,6 +463,18 @@ def test_a_broadcast_that_has_not_failed_has_no_reason(lean):
         "abortionReason": None}
 
 
+@pytest.mark.workaround("announce.chat")
+def test_a_broadcast_is_a_chat_message(lean, connect):
+    sender = lean.account()
+    phone = connect(lean.account(), server=lean, presence="")
+    lean.ask("broadcast.startBroadcast", "ids", domain=lean.domain, name="N", messageSubject="S",
+             messageBody="news", senderJid=sender.jid, messageRate=1000,
+             recipientGroup=Enum("ALL_USERS_IN_DOMAIN"))
+    assert phone.until(lambda m: mk.text(m, "body") == "news").get("type") == "chat"
+    lean.ctl("announce", "all", lean.domain, "notice")
+    assert phone.until(lambda m: mk.text(m, "body") == "notice").get("type") is None
+
+
 @pytest.mark.workaround("graphql.global-bin")
 def test_the_global_bin_covers_the_host_types_that_emulate(lean, connect):
     anna, ben = (connect(lean.account(), server=lean, presence="") for _ in range(2))
