@@ -4,7 +4,7 @@ graphql_language = plugins/graphql/check.c plugins/graphql/check.h plugins/graph
 	plugins/graphql/scalar.h plugins/graphql/schema.c plugins/graphql/schema.h plugins/graphql/texts.h
 graphql_functions = plugins/graphql/functions.c plugins/graphql/functions.h plugins/graphql/metrics.c \
 	plugins/graphql/metrics.h plugins/graphql/rooms.c plugins/graphql/rooms.h plugins/graphql/vcard.c \
-	plugins/graphql/vcard.h
+	plugins/graphql/vcard.h plugins/graphql/pep.c plugins/graphql/pep.h
 
 EXTRA_DIST += plugins/graphql/README.md plugins/graphql/parse_fuzz.c plugins/graphql/parse_fuzz.seeds \
 	$(graphql_schema:%=plugins/graphql/schema/%.graphql)

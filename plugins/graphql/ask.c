@@ -67,14 +67,17 @@ static struct mk_json *row_of(struct mk_arena *a, const struct mk_elem *e)
 	return o;
 }
 
-/* XEP-0059: what the next page begins behind, or NULL if this is the last one. n: its items. */
-static const char *cursor_of(struct mk_arena *a, const struct mk_elem *query, size_t n)
+/* XEP-0059: what the next page begins behind, or NULL if this is the last one. n: its items.
+ * goes_to_end: only an empty page is the last of several. */
+static const char *cursor_of(struct mk_arena *a, const struct mk_elem *query, size_t n, bool goes_to_end)
 {
 	const struct mk_elem *set = query != NULL ? mk_elem_child(query, "set", MK_NS_RSM) : NULL;
 	const struct mk_elem *first = set != NULL ? mk_elem_child(set, "first", NULL) : NULL;
 	struct mk_str last = first != NULL ? mk_elem_child_text(set, "last", NULL) : MK_STR_NONE;
 	int64_t index, count;
 
+	if (goes_to_end && last.n != 0)
+		return mk_arena_strndup(a, last.p, last.n);
 	if (last.n == 0 || mk_parse_int(mk_strz(mk_elem_attr(first, "index")), 0, INT32_MAX, &index) < 0 ||
 	    mk_parse_int(mk_elem_child_text(set, "count", NULL), 0, INT32_MAX, &count) < 0)
 		return NULL;
@@ -96,29 +99,45 @@ static bool is_secret(const struct mk_elem *field)
 	return mk_streq(mk_elem_attr(field, "var"), "muc#roomconfig_roomsecret");
 }
 
+/* e may be NULL. */
+static struct mk_json *xml_row(struct run *x, const struct mk_elem *e)
+{
+	struct mk_json *row = mk_json_object();
+	struct mk_str xml = e != NULL ? mk_elem_write(x->scratch, e) : MK_STR("");
+
+	json_put_str(row, "xml", e != NULL && x->asker.only_reads ? mk_xml_redact(x->scratch, xml) : xml);
+	return row;
+}
+
+static struct mk_json *item_row(struct run *x, const struct mk_elem *item)
+{
+	struct mk_json *row = xml_row(x, mk_elem_first(item));
+
+	json_put_str(row, "id", mk_strz(mk_elem_attr(item, "id")));
+	return row;
+}
+
 static void take_rows(struct run *x, struct told *t, const struct mk_elem *answer)
 {
 	const struct gql_value *in = value_named(t->step->args, "in");
+	const bool is_whole = value_named(t->step->args, "whole") != NULL;
+	const bool goes_to_end = value_named(t->step->args, "to_end") != NULL;
 	const struct mk_elem *e = mk_elem_first(answer);
 	struct mk_json *rows = mk_json_array();
 
-	if (e != NULL && value_named(t->step->args, "whole") != NULL) {
-		struct mk_json *row = mk_json_object();
-		struct mk_str xml = mk_elem_write(x->scratch, e);
-
-		json_put_str(row, "xml", x->asker.only_reads ? mk_xml_redact(x->scratch, xml) : xml);
-		mk_json_put(rows, NULL, row);
+	if (e != NULL && in != NULL) {
+		e = mk_elem_child(e, in->text.p, NULL);
+	} else if (e != NULL && is_whole) {
+		mk_json_put(rows, NULL, xml_row(x, e));
 		e = NULL;
 	}
-	if (e != NULL && in != NULL)
-		e = mk_elem_child(e, in->text.p, NULL);
 	for (e = e != NULL ? mk_elem_first(e) : NULL; e != NULL; e = mk_elem_next(e))
 		if (!mk_elem_is(e, "set", MK_NS_RSM) && !(x->asker.only_reads && is_secret(e)))
-			mk_json_put(rows, NULL, row_of(x->scratch, e));
+			mk_json_put(rows, NULL, is_whole ? item_row(x, e) : row_of(x->scratch, e));
 	run_keep_rows(x, t, mk_json_write(x->scratch, rows));
-	t->cursor = cursor_of(x->r.arena, mk_elem_first(answer), mk_json_count(rows));
+	t->cursor = cursor_of(x->r.arena, mk_elem_first(answer), mk_json_count(rows), goes_to_end);
 	/* Another server could go on for ever. */
-	if (t->cursor != NULL && !is_local(mk_elem_attr(answer, "from"))) {
+	if (t->cursor != NULL && !goes_to_end && !is_local(mk_elem_attr(answer, "from"))) {
 		t->cursor = NULL;
 		t->code = "too_complex";
 		t->error = "The other server gives this list only in pages";

@@ -103,6 +103,18 @@ static const struct gql_value *coerce_enum(struct request *r, const struct trail
 	return NULL;
 }
 
+/* t without any "!". */
+static struct gql_type *nullable(struct mk_arena *a, const struct gql_type *t)
+{
+	struct gql_type *copy = mk_arena_alloc(a, sizeof *copy);
+
+	*copy = *t;
+	copy->is_needed = false;
+	if (t->of != NULL)
+		copy->of = nullable(a, t->of);
+	return copy;
+}
+
 /* Members with their values and defaults: of an object, or arguments (5.4, 5.6.2 to 5.6.4). */
 static const struct gql_value *coerce_members(struct request *r, const struct trail *at,
 	const struct gql_item *items, const struct gql_value *given, bool is_input)
@@ -119,20 +131,22 @@ static const struct gql_value *coerce_members(struct request *r, const struct tr
 	for (const struct gql_item *i = items; i != NULL && r->problem.code == NULL; i = i->next) {
 		const struct trail here = { at, i->name };
 		const struct gql_value *v = value_named(given, i->name), *is = NULL;
+		const struct gql_type *type = directive_named(i->directives, "lenient") != NULL
+			? nullable(r->arena, i->type) : i->type;
 
 		if (v != NULL && v->kind == GQL_VARIABLE)
-			is = coerce_variable(r, &here, i->type, v, i->otherwise != NULL);
+			is = coerce_variable(r, &here, type, v, i->otherwise != NULL);
 		/* As with MongooseIM, null for a member that can't be null selects its default. */
-		else if (v != NULL && is_input && v->kind == GQL_NULL && i->type->is_needed &&
+		else if (v != NULL && is_input && v->kind == GQL_NULL && type->is_needed &&
 		         i->otherwise != NULL)
 			is = NULL;
 		else if (v != NULL)
-			is = coerce(r, &here, i->type, v);
-		else if (i->otherwise == NULL && i->type->is_needed)
+			is = coerce(r, &here, type, v);
+		else if (i->otherwise == NULL && type->is_needed)
 			PROBLEM(r, at, "missing_non_null_param", "%s must be given", i->name);
 		/* A variable without a value leaves the argument out, too (6.4.1). */
 		if (is == NULL && i->otherwise != NULL && r->problem.code == NULL)
-			is = coerce(r, &here, i->type, i->otherwise);
+			is = coerce(r, &here, type, i->otherwise);
 		if (is == NULL)
 			continue;
 		*to = mk_arena_alloc(r->arena, sizeof **to);
@@ -165,13 +179,20 @@ static const struct gql_value *coerce_list(struct request *r, const struct trail
 	return all;
 }
 
+/* Documents for MongooseIM may say Bool, and those for its older versions name nodes as strings. */
+static bool stands_for(const char *variable, const char *place)
+{
+	return mk_streq(variable, place) || (mk_streq(variable, "Bool") && mk_streq(place, "Boolean")) ||
+	       (mk_streq(variable, "String") && mk_streq(place, "ClusterNodeName"));
+}
+
 /* Whether what a variable can be, its place can have (5.8.5). */
 static bool can_be(const struct gql_type *variable, const struct gql_type *place, bool has_default)
 {
 	if (place->is_needed && !variable->is_needed && !has_default)
 		return false;
 	if (variable->of == NULL || place->of == NULL)
-		return variable->of == place->of && strcmp(variable->name, place->name) == 0;
+		return variable->of == place->of && stands_for(variable->name, place->name);
 	return can_be(variable->of, place->of, false);
 }
 

@@ -300,13 +300,13 @@ static size_t operations(const struct schema *s, bool *has_all)
 	return n;
 }
 
-/* 189 operations; each of the administrators' says for whom it is. */
+/* 207 operations; each of the administrators' says for whom it is. */
 static void test_mongooseim_s_schemas(void **)
 {
 	bool has_all = true;
 
-	assert_int_equal(operations(&admin, &has_all), 133);
-	assert_int_equal(operations(&user, &has_all), 56);
+	assert_int_equal(operations(&admin, &has_all), 142);
+	assert_int_equal(operations(&user, &has_all), 65);
 	assert_true(has_all);
 }
 

@@ -23,7 +23,7 @@ static const char *subject_of(const struct run *x, const struct call *c)
 	/* What else a user names belongs to other people. */
 	enum { FOR_USERS = 2 };
 	static const char *const names[] = { "room", "mucDomain", "domain", "user", "userA", "caller", "from",
-		"contacts" };
+		"contacts", "owner" };
 	size_t n = x->is_for_users ? FOR_USERS : sizeof names / sizeof *names;
 	const char *found = NULL;
 

@@ -6,6 +6,7 @@
 #include "functions.h"
 #include "json.h"
 #include "metrics.h"
+#include "pep.h"
 #include "rooms.h"
 #include "vcard.h"
 #include "workarounds.h"
@@ -479,7 +480,8 @@ function_fn *function_named(const char *name)
 		{ "_room_list", room_list }, { "_visible", room_visible }, { "_moderator", room_moderator },
 		{ "_light_fields", light_fields }, { "_light_xml", light_xml }, { "_pairs", light_pairs },
 		{ "_fields", light_config }, { "_light_page", light_page }, { "_light_list", light_list },
-		{ "_blocks", light_blocks } };
+		{ "_blocks", light_blocks }, { "_light_changes", light_changes },
+		{ "_pep_form", pep_form }, { "_pep_ids", pep_ids }, { "_pep_items", pep_items } };
 
 	for (size_t k = 0; k < sizeof functions / sizeof *functions; k++)
 		if (strcmp(functions[k].name, name) == 0)

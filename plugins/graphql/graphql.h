@@ -76,6 +76,7 @@ struct run {
 	struct call *first, *now, *unwritten;
 	struct mk_arena *scratch;      /* of one step, or of writing one call   */
 	bool is_refused;               /* access denied; see r.problem          */
+	bool lacks_value;              /* the call being written has null in a non-null field */
 	struct mk_json *errors;
 	/* Bytes. `size` bounds the rows that are held at a time, and also the answer. */
 	uint64_t size, held, read, written;

@@ -8,6 +8,7 @@
 #include "json.h"
 #include "functions.h"
 
+#include <meerkat/cluster.h>
 #include <stdlib.h>
 
 /* name{a="x",b="y"} -> ["name", "x", "y"] */
@@ -277,12 +278,27 @@ static void add_if_silent(struct mk_json *all, const char *node)
 	mk_json_put(add_node(all, node), NULL, o);
 }
 
+/* The list with this node's name in place of "self". */
+static struct mk_json *with_own_name(const struct mk_json *nodes)
+{
+	struct mk_json *all = mk_json_array();
+	char own[MK_CLUSTER_NAME];
+
+	mk_cluster_name(MK_CLUSTER_HERE, own);
+	for (size_t k = 0; k < mk_json_count(nodes); k++) {
+		const char *name = mk_json_text(mk_json_at(nodes, k), "");
+
+		mk_json_put(all, NULL, mk_json_new_text(mk_strz(mk_streq(name, "self") ? own : name)));
+	}
+	return all;
+}
+
 /* The rows of a node stand together. */
 struct mk_json *metrics_nodes(struct mk_arena *a, const struct mk_json *v)
 {
 	enum { NODES = 1000 };         /* more names than a cluster has nodes   */
-	const struct mk_json *rows = mk_json_at(v, 0), *nodes = mk_json_at(v, 4);
-	struct mk_json *all = mk_json_array();
+	const struct mk_json *rows = mk_json_at(v, 0);
+	struct mk_json *all = mk_json_array(), *nodes = with_own_name(mk_json_at(v, 4));
 	struct search s = search_of(a, v);
 	const char *last = NULL;
 
@@ -303,5 +319,6 @@ struct mk_json *metrics_nodes(struct mk_arena *a, const struct mk_json *v)
 	for (size_t k = 0; s.has_aliases && k < mk_json_count(nodes) && k < NODES; k++)
 		add_if_silent(all, mk_json_text(mk_json_at(nodes, k), ""));
 	mk_json_free(&s.totals);
+	mk_json_free(&nodes);
 	return all;
 }

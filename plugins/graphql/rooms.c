@@ -316,7 +316,32 @@ struct mk_json *light_list(struct mk_arena *, const struct mk_json *v)
 		    *json_text_at(room, "name") == '\0')
 			mk_json_put(o, "name", json_copy(mk_json_get(room, "name")));
 		mk_json_put(o, "subject", json_copy(mk_json_get(info, "subject")));
-		mk_json_put(o, "usersNumber", json_copy(mk_json_get(info, "members")));
+		mk_json_put(o, "usersNumber", mk_json_new_int(mk_json_int(mk_json_get(info, "members"), 0)));
+		mk_json_put(all, NULL, o);
+	}
+	return all;
+}
+
+struct mk_json *light_changes(struct mk_arena *, const struct mk_json *v)
+{
+	const struct mk_json *before = mk_json_at(v, 0), *after = mk_json_at(v, 1);
+	struct mk_json *all = mk_json_array();
+	size_t at = 0;
+
+	for (size_t k = 0; k < mk_json_count(before); k++) {
+		const char *jid = json_text_at(mk_json_at(before, k), "jid"), *is = "none";
+
+		while (at < mk_json_count(after) &&
+		       strcmp(json_text_at(mk_json_at(after, at), "jid"), jid) < 0)
+			at++;
+		if (mk_streq(json_text_at(mk_json_at(after, at), "jid"), jid))
+			is = json_text_at(mk_json_at(after, at), "affiliation");
+		if (mk_streq(is, json_text_at(mk_json_at(before, k), "affiliation")))
+			continue;
+		struct mk_json *o = mk_json_object();
+
+		mk_json_put(o, "jid", text(jid));
+		mk_json_put(o, "affiliation", text(is));
 		mk_json_put(all, NULL, o);
 	}
 	return all;

@@ -36,6 +36,9 @@ function_fn light_pairs;
 function_fn light_page;
 /* [rows of `muc-light list`, rows of `muc-light info`, $_mongooseim] as [MUCLightRoomDesc]. */
 function_fn light_list;
+/* [rows {jid, affiliation} before a change, and after it]: the former members as they are now, if that
+ * differs. Both lists are sorted. */
+function_fn light_changes;
 /* [BlockingInput] as elements. */
 function_fn light_blocks;
 

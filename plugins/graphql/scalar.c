@@ -7,6 +7,8 @@
 
 #include <meerkat/plugin.h>
 
+#define MAX_ITEMS_RULE "it must be an integer of 0 or more, or \"max\""
+
 static bool is_text(const struct gql_value *v) { return v->kind == GQL_TEXT || v->kind == GQL_GIVEN; }
 
 static const struct gql_value *text_value(struct mk_arena *a, struct mk_str s)
@@ -117,7 +119,7 @@ static const char *text(struct mk_arena *a, const char *type, const struct gql_v
 		: strcmp(type, "NonEmptyString") == 0 ? (*v)->text.n != 0 ? NULL : "the string is empty"
 		: strcmp(type, "DateTime") == 0 ? date(a, v)
 		: strcmp(type, "XmlElement") == 0 ? element(a, *v)
-		: strcmp(type, "NodeName") == 0 ? node(*v) : "";
+		: strcmp(type, "NodeName") == 0 || strcmp(type, "ClusterNodeName") == 0 ? node(*v) : "";
 }
 
 const struct gql_value *scalar_read(struct mk_arena *a, const char *type, const struct gql_value *v,
@@ -131,9 +133,12 @@ const struct gql_value *scalar_read(struct mk_arena *a, const char *type, const 
 		why = number(v, 1, "it must be an integer of 1 or more");
 	else if (strcmp(type, "NonNegInt") == 0)
 		why = number(v, 0, "it must be an integer of 0 or more");
+	else if (strcmp(type, "PepMaxItems") == 0)
+		why = is_text(v) && mk_str_eqz(v->text, "max") ? NULL
+			: v->kind != GQL_INT ? MAX_ITEMS_RULE : number(v, 0, MAX_ITEMS_RULE);
 	else if (strcmp(type, "Float") == 0)
 		why = v->kind == GQL_INT || v->kind == GQL_FLOAT ? NULL : "";
-	else if (strcmp(type, "Boolean") == 0)
+	else if (strcmp(type, "Boolean") == 0 || strcmp(type, "Bool") == 0)
 		why = v->kind == GQL_BOOLEAN ? NULL : "";
 	else if (strcmp(type, "ID") == 0)
 		why = is_text(v) || v->kind == GQL_INT ? NULL : "";

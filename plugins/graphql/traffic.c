@@ -78,7 +78,7 @@ static struct mk_json *value(struct mk_arena *, const char *name, const void *ab
 		mk_time_format(time, s->time);
 		return mk_json_new_text(mk_strz(time));
 	}
-	return strcmp(name, "pid") == 0 ? mk_json_new_null() : mk_json_new_text(MK_STR("TraceMap"));
+	return mk_json_new_text(mk_strz(strcmp(name, "pid") == 0 ? "" : "TraceMap"));
 }
 
 static void tell(struct mk_inst *, void *data)

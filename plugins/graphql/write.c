@@ -205,7 +205,8 @@ static struct mk_json *leaf(struct run *x, const struct gql_definition *t, const
 		return is == MK_JSON_BOOL ? mk_json_new_bool(mk_json_bool(v, false))
 			: is == MK_JSON_TEXT ? mk_json_new_bool(strcmp(mk_json_text(v, ""), "1") == 0)
 			: mk_json_new_null();
-	if (strstr(t->name, "Int") != NULL)
+	if (strstr(t->name, "Int") != NULL ||
+	    (strcmp(t->name, "PepMaxItems") == 0 && !mk_streq(mk_json_text(v, NULL), "max")))
 		return is == MK_JSON_INT ? mk_json_new_int(mk_json_int(v, 0))
 			: mk_parse_int(mk_strz(mk_json_text(v, "")), INT64_MIN, INT64_MAX, &n) == 0
 			? mk_json_new_int(n) : mk_json_new_null();
@@ -236,6 +237,7 @@ static struct mk_json *object(struct run *x, const struct gql_definition *t, con
 	     write_one(x, strlen(f->as)); f = f->next) {
 		m = strcmp(f->field->name, "__typename") == 0 ? text(t->name)
 			: complete(x, f->field->type, mk_json_get(v, f->field->name), f);
+		x->lacks_value |= m == NULL;
 		if (m != NULL)
 			mk_json_put(o, f->as, m);
 		else
@@ -288,8 +290,9 @@ void write_finished(struct run *x)
 		struct mk_json *v = call_value(x, c);
 
 		forget_rows(c);
+		x->lacks_value = false;
 		c->value = v != NULL ? complete(x, c->chosen->field->type, v, c->chosen) : NULL;
-		if (v != NULL && c->value == NULL)
+		if (v != NULL && (c->value == NULL || x->lacks_value))
 			add_error(x, c, -1, "null_value", "A value is missing that the schema promises");
 		mk_json_free(&v);
 		run_clear_scratch(x);
@@ -341,8 +344,16 @@ void write_answer(struct run *x)
 			continue;
 		}
 		o = mk_json_object();
-		for (struct chosen *c = request_choose(&x->r, type, g); c != NULL; c = c->next)
-			put(o, c, field(x, type, c, &call));
+		bool is_void = false;
+
+		for (struct chosen *c = request_choose(&x->r, type, g); c != NULL; c = c->next) {
+			struct mk_json *v = field(x, type, c, &call);
+
+			is_void |= v == NULL && c->field->type->is_needed;
+			put(o, c, v);
+		}
+		if (is_void)
+			mk_json_free(&o);
 		put(data, g, o);
 	}
 	if (x->errors != NULL)

@@ -203,8 +203,8 @@ struct mk_http {
  * passwords. They work only while a plugin passes it on as "credentials", so other sites pay nothing. */
 #define MK_HTTP_CREDENTIALS "http-credentials"
 #define MK_HTTP_CATEGORIES "account|blocklist|broadcast|cets|checkAuth|domain|externalServices|gdpr|" \
-	"httpUpload|inbox|last|metric|mnesia|muc|muc_light|offline|private|roster|server|session|stanza|" \
-	"stat|token|vcard"
+	"httpUpload|inbox|last|metric|mnesia|muc|muc_light|offline|pep|private|roster|server|session|" \
+	"stanza|stat|token|vcard"
 
 /*
  * Bodies that come and go in pieces, so that they can be of any length. fn is called
