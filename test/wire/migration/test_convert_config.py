@@ -1120,9 +1120,9 @@ def test_prosodys_rooms_stay_temporary_and_strangers_create_them_only_if_it_says
 def test_an_unknown_module_that_may_restrict_closes_the_ports_of_clients(config, ejabberd, prosody):
     listen = """[[listen.c2s]]\nport = 5222\n[[listen.http]]\nport = 5280
                 [[listen.http.handlers.mod_websockets]]\nhost = "_"\npath = "/ws"\n"""
-    rules = '[[modules.mod_filter.rules]]\nsender.user_regexp = "^pupil"\naction = "deny"\n'
+    rules = '[[modules.mod_word_filter.rules]]\nsender.user_regexp = "^pupil"\naction = "deny"\n'
     config("mongooseim.toml", HOSTS + listen + rules).lacks("5222", "5280").reports(
-        CLOSED, "port 5222 (c2s)", "port 5280 (http)", "mod_filter")
+        CLOSED, "port 5222 (c2s)", "port 5280 (http)", "mod_word_filter")
     for module in "mod_antispam", "mod_my_acl", "mod_block_nonroster":
         ejabberd(modules=module + ": {}").lacks("5222").has("5269").reports(CLOSED, module)
     prosody("block_outgoing").lacks("5222").reports(CLOSED, "block_outgoing")

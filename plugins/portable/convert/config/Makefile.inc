@@ -17,6 +17,7 @@ meerkat_convert_SOURCES += $(config_parsers) plugins/portable/convert/config/con
 	plugins/portable/convert/config/ejabberd_source.c plugins/portable/convert/config/mongooseim.c \
 	plugins/portable/convert/config/mongooseim.h plugins/portable/convert/config/mongooseim_access.c \
 	plugins/portable/convert/config/mongooseim_databases.c \
+	plugins/portable/convert/config/mongooseim_filter.c \
 	plugins/portable/convert/config/mongooseim_listeners.c \
 	plugins/portable/convert/config/mongooseim_modules.c \
 	plugins/portable/convert/config/mongooseim_push.c plugins/portable/convert/config/prosody.c \

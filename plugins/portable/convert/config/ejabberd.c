@@ -178,6 +178,8 @@ static void take_http(struct node *root, struct node *n)
 			listener_serve_clients(l, "bosh", handler->key);
 		else if (is_among(module, "mod_http_upload"))
 			listener_route(l, "upload");
+		else if (is_among(module, "mod_invites") && is_direct(l))
+			listener_route(l, "invite");
 		else if (is_among(module, "mod_host_meta"))
 			listener_route(l, "host-meta");
 		else if (is_among(module, "ejabberd_acme") && !is_direct(l) && take_acme())

@@ -149,6 +149,14 @@ static void read_mam(struct host *h, struct node *module)
 	set(mam, "default", "never");
 }
 
+/* Whether mod_register creates accounts for this module. */
+static bool registers_for(struct node *mod_register, const char *name)
+{
+	const struct node *allowed = peek(mod_register, "allow_modules");
+
+	return allowed == NULL || is(peek_text(allowed), "all") || contains(allowed, name);
+}
+
 static void read_register(struct host *h, struct node *module)
 {
 	struct node *reg = plugin(h, "register"), *timeout = get(options_of(module), "registration_timeout");
@@ -176,12 +184,63 @@ static void read_register(struct host *h, struct node *module)
 		set(reg, "removal", "false");
 	if (flag(get(module, "captcha_protected"), false, true))
 		note(CLOSED, "registration: mod_register.captcha_protected, since Meerkat has no CAPTCHA");
-	else if (peek(module, "allow_modules") != NULL &&
-		!is(peek_text(peek(module, "allow_modules")), "all") &&
-	         !contains(peek(module, "allow_modules"), "mod_register"))
+	else if (!registers_for(module, "mod_register"))
 		note(CLOSED, "registration: mod_register.allow_modules leaves it to other modules");
 	else
 		take_registration(reg, &names, &networks);
+}
+
+/* An invited person's account is made by mod_register, under its rules. */
+static bool invites_to_accounts(struct host *h, struct node *module)
+{
+	struct node *reg = peek(module->parent, "mod_register");
+	struct rule names, networks;
+
+	if (reg == NULL || !registers_for(reg, module->key))
+		return false;
+	names = rule_of(reg, "access", EVERYBODY);
+	networks = rule_of(reg, "ip_access", EVERYBODY);
+	take_reserved_names(h, plugin(h, "register"), &names);
+	if (rule_reach(&names) != NOBODY && rule_reach(&networks) == EVERYBODY)
+		return true;
+	note(CLOSED, "invitations to accounts: mod_register allows only some names or networks; see "
+		"`accounts` and `operators` of the plugin invite");
+	return false;
+}
+
+static void take_landing_page(struct node *invite, struct node *page)
+{
+	if (is(peek_text(page), "none"))
+		take(page);
+	EACH(l, is(peek_text(page), "auto") ? result.listeners : NULL)
+		if (!l->is_closed && contains(peek(l, "routes"), "invite") && take(page))
+			set(invite, "page", format("https://@HOST@:%s/invite/", peek_text(peek(l, "port"))));
+}
+
+static void read_invites(struct host *h, struct node *module)
+{
+	struct node *invite = plugins_enable(h, "invite adhoc");
+	struct rule inviters = rule_of(module, "access_create_account", NOBODY);
+	struct rule admins = rule_new("acl.admin");
+	const struct group admin = ejabberd_acl(options_of(module), "admin");
+	const bool is_counted =
+		!is_among(text_or(get(module, "max_invites"), "infinity"), "infinity unlimited");
+
+	take_options(invite,
+		OPTIONS(RANGE("token_expire_seconds", "keep", AS_SECONDS, SECOND, 3650 * DAY, NULL)), module);
+	set(invite, "keep", "5d");
+	take_landing_page(invite, get(module, "landing_page"));
+	if (!invites_to_accounts(h, module))
+		return;
+	rule_add(&admins, true, &admin);
+	take_admins(invite, "operators", &admins);
+	if (is_counted && !group_is_empty(&inviters.allowed))
+		note(CLOSED, "users' invitations to accounts: Meerkat limits only the open ones, unlike "
+			"mod_invites.max_invites; see `accounts` and `per_user` of the plugin invite");
+	else if (rule_reach(&inviters) >= LOCAL_USERS)
+		set(invite, "accounts", "true");
+	else
+		take_admins(invite, "operators", &inviters);
 }
 
 static void read_offline(struct host *h, struct node *module)
@@ -355,6 +414,7 @@ static const struct module modules[] = {
 	{ "mod_disco", .read = read_disco },
 	{ "mod_fail2ban", .read = read_fail2ban },
 	{ "mod_http_upload", .read = read_upload },
+	{ "mod_invites", .read = read_invites },
 	{ "mod_last", .ours = "last" },
 	{ "mod_mam", .read = read_mam },
 	{ "mod_muc", .read = read_muc },

@@ -1,5 +1,5 @@
 /*
- * config/mongooseim.c - host types, logins and federation of a mongooseim.toml (versions 4 to 6.11)
+ * config/mongooseim.c - host types, logins and federation of a mongooseim.toml (versions 4 to 6.13)
  */
 #include "mongooseim.h"
 

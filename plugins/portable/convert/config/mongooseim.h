@@ -32,8 +32,9 @@ struct node *mongooseim_pool(struct node *options, const char *type, const char 
 const char *mongooseim_pool_url(struct node *options, const char *tag);
 void mongooseim_take_databases(struct host *h, struct node *options);
 
-/* ---- mongooseim_push.c: readers of modules ---- */
+/* ---- mongooseim_filter.c, mongooseim_push.c: readers of modules ---- */
 
+void mongooseim_read_filter_rules(struct host *h, struct node *module);
 void mongooseim_read_event_pusher(struct host *h, struct node *module);
 void mongooseim_read_csi(struct host *h, struct node *module);
 void mongooseim_read_mongoosepush(struct host *h, struct node *module);

@@ -315,6 +315,39 @@ static void take_session_feature(struct node *listeners)
 			set(h->type, "legacy_session", "false");
 }
 
+/* Meerkat trusts each authority of a file, whether it has signed itself or not. */
+static void take_partial_chain(struct node *tls)
+{
+	if (!flag(get(tls, "partial_chain"), true, true))
+		note(CHANGED, "partial_chain: an intermediate CA in `cacertfile` is trusted without a root");
+}
+
+/* Adds invalid_from_policy of a port or a handler to policies. */
+static void add_from_policy(struct node *policies, struct node *n)
+{
+	include(policies, text_or(get(n, "invalid_from_policy"), "reject"));
+}
+
+/* Meerkat decides by host type. That is safe for all ports, since nobody gets to send as another. */
+static void take_from_policy(struct node *listen)
+{
+	struct node *policies = add(NULL, NULL, LIST);
+
+	EACH(n, get(listen, "c2s"))
+		add_from_policy(policies, n);
+	EACH(n, get(listen, "http"))
+		EACH(module, get(n, "handlers"))
+			if (is_among(module->key, "mongoose_bosh_handler mongoose_websocket_handler"))
+				EACH(handler, module)
+					add_from_policy(policies, handler);
+	if (!contains(policies, "strip"))
+		return;
+	EACH_HOST(h)
+		set(h->type, "invalid_from", "strip");
+	if (contains(policies, "reject"))
+		note(CHANGED, "invalid_from_policy: `invalid_from` is strip for all ports and transports");
+}
+
 void mongooseim_take_listeners(struct node *root)
 {
 	static const struct { const char *kind; void (*take)(struct node *root, struct node *n); } kinds[] = {
@@ -325,7 +358,9 @@ void mongooseim_take_listeners(struct node *root)
 		EACH(n, get(get(root, "listen"), kinds[k].kind)) {
 			kinds[k].take(root, n);
 			take_certificate(peek(n, "tls"));
+			take_partial_chain(peek(n, "tls"));
 		}
 	take_certificate(peek(root, "s2s"));
 	take_session_feature(get(root, "listen.c2s"));
+	take_from_policy(get(root, "listen"));
 }

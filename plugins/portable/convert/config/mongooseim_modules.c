@@ -67,6 +67,22 @@ static void take_room_times(struct node *muc, struct node *module)
 		set(muc, "idle_owner", format("%llds", (long long)asleep / SECOND + stopped / SECOND + 1));
 }
 
+static void take_room_affiliations(struct node *muc, struct node *all)
+{
+	EACH(entry, all) {
+		const char *user = peek_text(get(entry, "user")), *server = peek_text(get(entry, "server")),
+			*affiliation = peek_text(get(entry, "affiliation")), *address;
+
+		if (user == NULL || server == NULL || !is_among(affiliation, "owner admin member outcast") ||
+		    (address = bare_address(format("%s@%s", user, server))) == NULL)
+			continue;
+		take(entry);
+		include(child(muc, format("new_%ss", affiliation), LIST), address);
+		if (!is(text_or(get(entry, "resource"), ""), ""))
+			note(CHANGED, "mod_muc.default_room.affiliations hold for all resources of a user");
+	}
+}
+
 static void read_muc(struct host *h, struct node *module)
 {
 	struct node *muc = service(h, module, "muc"), *defaults = get(module, "default_room");
@@ -95,6 +111,7 @@ static void read_muc(struct host *h, struct node *module)
 		OPTION("allow_multiple_sessions", "several_clients", AS_FLAG),
 		OPTION("allow_user_invites", "members_invite", AS_FLAG)), defaults);
 	take_private_messages(muc, defaults);
+	take_room_affiliations(muc, get(defaults, "affiliations"));
 	if (peek(defaults, "allow_change_subj") != NULL)
 		set(muc, "occupants_set_subject",
 			flag(get(defaults, "allow_change_subj"), true, false) ? "yes" : "no");
@@ -116,7 +133,8 @@ static void read_muc(struct host *h, struct node *module)
 static void take_room_field(struct node *light, struct node *theirs)
 {
 	static const char *const types[][2] = { { "string_value", "text" }, { "integer_value", "integer" },
-		{ "float_value", "number" }, { "boolean_value", "boolean" }, { "value", "text" } };
+		{ "float_value", "number" }, { "boolean_value", "boolean" }, { "value", "text" },
+		{ "enum_value", "text" } };
 	const char *key = text_or(get(theirs, "internal_key"), peek_text(get(theirs, "field")));
 
 	for (size_t k = 0; k < COUNT(types); k++)
@@ -126,6 +144,7 @@ static void take_room_field(struct node *light, struct node *theirs)
 
 			set(field, "type", types[k][1]);
 			set(field, "default", text(get(theirs, types[k][0])));
+			take_options(field, OPTIONS(OPTION("enum_values", "values", AS_LIST)), theirs);
 			if (is(types[k][1], "boolean") &&
 			    (is(key, "all_can_invite") || is(key, "all_can_configure")))
 				set(field, "means", key);
@@ -487,6 +506,7 @@ static const struct module modules[] = {
 	{ "mod_extdisco", .read = read_extdisco },
 	{ "mod_external_filter", .read = read_filter },
 	{ "mod_fast_auth_token", .read = read_fast_tokens },
+	{ "mod_filter", .read = mongooseim_read_filter_rules },
 	{ "mod_http_upload", .read = read_upload },
 	{ "mod_inbox", .ours = "inbox", OPTIONS(OPTION("reset_markers", "reset_markers", AS_LIST),
 		OPTION("groupchat", "groupchat", AS_LIST), OPTION("boxes", "boxes", AS_LIST),
