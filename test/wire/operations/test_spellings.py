@@ -26,6 +26,7 @@ UNTYPED = {
     r"\S+ (.*[._])?(addresses|proxy_from|allow_from|deny_from)|login-bans allow": "IP addresses",
     r"(ldap|ldap-profiles|shared-roster|vcard|search) \S*servers|disco \w+_addresses": "URIs",
     r"firewall rules\.\*\.(from|to)": "patterns of its own, which it normalises",
+    r"firewall rules\.\*\.(from|to)_domain": "regular expressions, for addresses in their normal form",
     r"sasl host": "part of a Kerberos principal, where case counts",
     r"acme names": "certificates are stored under the name as it was written",
     r"events-rabbitmq virtual_host|core storage\.rooms": "no name in DNS",
