@@ -31,8 +31,8 @@ static bool is_covered(struct mk_store *st, const struct mk_deletion *d, const s
 		       (d->peer.n == 0 || mk_str_eq(mk_value_str(&row[MK_QUARANTINE_SENDER]), d->peer));
 	struct mk_jid *to = NULL;
 	if (mk_jid_parse(mk_value_str(&row[MK_QUARANTINE_RECIPIENT]), &to) == 0)
-		is = mk_deletion_covers(st, d,
-			&(struct mk_stored_copy){ .domain = mk_owner_domain(to), .uid = uid }) > 0;
+		is = mk_deletion_covers(st, d, &(struct mk_stored_copy){ mk_owner_domain(to),
+			mk_value_str(&row[MK_QUARANTINE_SENDER]), uid, false }) > 0;
 	mk_jid_unref(&to);
 	return is;
 }

@@ -1,11 +1,13 @@
 /*
  * route/copies.c - hands a deletion to all holders of messages (meerkat/copies.h). Runs in jobs.
  */
+#include <meerkat/array.h>
 #include <meerkat/claim.h>
 #include <meerkat/copies.h>
 #include <meerkat/full.h>
 #include <meerkat/region.h>
 #include <meerkat/svc/archive.h>
+#include <pthread.h>
 #include <stdlib.h>
 
 #include "domain/domain.h"
@@ -21,8 +23,32 @@
 
 #define HOLDER "copy-holder"
 
+/* The host types that have had a holder. Host types are never freed, but only the main thread lists them. */
+static struct {
+	pthread_mutex_t lock;
+	const struct mk_host_type **v;
+	size_t n;
+} types = { .lock = PTHREAD_MUTEX_INITIALIZER };
+
+static const struct mk_host_type *type_at(size_t k)
+{
+	pthread_mutex_lock(&types.lock);
+	const struct mk_host_type *t = k < types.n ? types.v[k] : NULL;
+
+	pthread_mutex_unlock(&types.lock);
+	return t;
+}
+
 int mk_copies_hold(struct mk_inst *i, const struct mk_copy_holder *h)
 {
+	size_t k = 0;
+
+	pthread_mutex_lock(&types.lock);
+	while (k < types.n && types.v[k] != i->type)
+		k++;
+	if (k == types.n)
+		MK_PUSH(types.v, types.n) = i->type;
+	pthread_mutex_unlock(&types.lock);
 	mk_retractions_set_holder(h);
 	return mk_service_offer(i, HOLDER, 1, h);
 }
@@ -79,6 +105,8 @@ static int covers(struct mk_store *st, const struct mk_deletion *d, const struct
 		return 0;
 	if (d->reason == MK_DELETE_EXPIRED)
 		return has_expired_in(d, c->domain);
+	if (d->reason == MK_DELETE_SENT && d->domain.n != 0 && !mk_str_eq(c->domain, d->domain))
+		return 0;
 	if (!mk_deletion_is_of_room(d))
 		return d->peer.n == 0 || has_bare(c->peer, d->peer);
 	if (!c->is_groupchat || !has_bare(c->peer, mk_jid_bare(d->owner)))
@@ -164,7 +192,7 @@ static int each_account_in(struct mk_store *st, const struct mk_deletion *d, con
 static int each_page_of_all(struct mk_store *st, const struct mk_deletion *d, const struct mk_table *t,
 	page_fn *fn, uint64_t *n)
 {
-	struct mk_cursor c = { .table = t };
+	struct mk_cursor c = { .table = t, .domain = d->reason == MK_DELETE_SENT ? d->domain : MK_STR_NONE };
 	struct mk_arena *a = mk_arena_new();
 	bool skips = true;
 	int result = 0;
@@ -204,7 +232,7 @@ int mk_deletion_each_page(struct mk_store *st, const struct mk_deletion *d, cons
 	if (d->owner != NULL && !mk_deletion_is_of_room(d))
 		return each_page_of(st, d, t, (struct mk_value[]){ mk_text(mk_jid_domain(d->owner)),
 			mk_text(mk_jid_local(d->owner)) }, fn, n);
-	if (d->owner != NULL)
+	if (d->owner != NULL || d->reason == MK_DELETE_SENT)
 		return each_page_of_all(st, d, t, fn, n);
 	MK_EACH_ROW(oldest, st, &accounts)
 		if (oldest->v[2].as.i <= d->until && has_expired_in(d, mk_value_str(&oldest->v[0])) &&
@@ -289,6 +317,30 @@ static int delete_in(struct mk_store *st, const struct mk_deletion *d, unsigned 
 int mk_copies_delete(struct mk_store *st, const struct mk_deletion *d, struct mk_deleted *out)
 {
 	return delete_in(st, d, ACCOUNTS | REST, out);
+}
+
+struct first_calls { struct call call; const void **called; size_t n; };
+
+static bool call_holder_once(struct mk_inst *i, const void *fns, void *first_calls)
+{
+	struct first_calls *c = first_calls;
+
+	for (size_t k = 0; k < c->n; k++)
+		if (c->called[k] == fns)
+			return true;
+	MK_PUSH(c->called, c->n) = fns;
+	return call_holder(i, fns, &c->call);
+}
+
+int mk_copies_delete_sent(struct mk_store *st, const struct mk_deletion *d, uint64_t *n)
+{
+	struct first_calls c = { .call = { .st = st, .d = d, .holders = ACCOUNTS | REST } };
+
+	for (size_t k = 0; type_at(k) != NULL; k++)
+		mk_service_each_of_type(type_at(k), HOLDER, 1, call_holder_once, &c);
+	mk_free(c.called);
+	*n += c.call.n;
+	return mk_quarantine_delete(st, d, n) < 0 || c.call.has_failed ? -MK_EAGAIN : 0;
 }
 
 static int by_owner(const void *a, const void *b)

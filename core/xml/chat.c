@@ -193,6 +193,15 @@ static bool put_content(struct mk_json *o, const struct mk_elem *message)
 		mk_json_count(c.files) != 0 || c.is_encrypted || is_deleted;
 }
 
+void mk_chat_apply_edit(struct mk_json *message, const struct mk_json *edit)
+{
+	static const char *const content[] = { "text", "reply_to", "data", "files", "encrypted", "deleted" };
+
+	for (size_t k = 0; k < sizeof content / sizeof *content; k++)
+		if (mk_json_get(edit, content[k]) != NULL)
+			mk_json_put(message, content[k], mk_json_share(mk_json_get(edit, content[k])));
+}
+
 static struct mk_json *reactions_of(const struct mk_elem *reactions)
 {
 	struct mk_json *all = mk_json_array();

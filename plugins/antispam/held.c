@@ -357,7 +357,7 @@ static void expire(struct mk_inst *i, struct mk_store *st)
 	mk_expire_older(i, st, &held_table, c->keep_held);
 }
 
-/* Requests for a subscription stay. */
+/* Requests for a subscription stay, unless they are a spammer's. */
 static int remove_page(struct mk_store *st, const struct mk_deletion *d, const struct mk_rows *page,
 	uint64_t *n)
 {
@@ -368,7 +368,7 @@ static int remove_page(struct mk_store *st, const struct mk_deletion *d, const s
 
 		if (mk_deletion_covers(st, d, &c) <= 0 ||
 		    mk_elem_read(mk_store_arena(st), mk_value_str(&row->v[C_STANZA]), &e) < 0 ||
-		    !mk_elem_is(e, "message", NULL))
+		    (!mk_elem_is(e, "message", NULL) && d->reason != MK_DELETE_SENT))
 			continue;
 		if (!d->is_dry_run && mk_delete(st, &held_table, row->v) > MK_STORE_NOTFOUND)
 			return -MK_EAGAIN;
@@ -384,8 +384,8 @@ static int remove_copies(struct mk_inst *, struct mk_store *st, const struct mk_
 
 int held_start(struct mk_inst *i)
 {
-	static const struct mk_copy_holder holder = { sizeof holder, MK_DELETE_EXPIRED | MK_DELETE_PURGED,
-		remove_copies, NULL };
+	static const struct mk_copy_holder holder = { sizeof holder,
+		MK_DELETE_EXPIRED | MK_DELETE_PURGED | MK_DELETE_SENT, remove_copies, NULL };
 	int r = mk_on_stanza_deliver(i, MK_PRIO_GUARD - 20, MK_M_MESSAGE, on_envelope);
 
 	if (r >= 0)

@@ -3,7 +3,7 @@ modules_blocking_so_SOURCES = plugins/blocking/blocking.c plugins/blocking/block
 	plugins/blocking/change.c plugins/blocking/document.c plugins/blocking/document.h \
 	plugins/blocking/guard.c plugins/blocking/memory.c plugins/blocking/owners.c plugins/blocking/portable.c \
 	plugins/blocking/privacy.c plugins/blocking/reconcile.c plugins/blocking/removal.c \
-	plugins/blocking/regions.c \
+	plugins/blocking/regions.c plugins/blocking/reported.c \
 	plugins/blocking/report.c plugins/blocking/rules.c plugins/blocking/rules.h
 modules_blocking_so_SOURCES += plugins/blocking/workarounds.c plugins/blocking/workarounds.h
 modules_blocking_so_CPPFLAGS = $(PLUGIN_CPPFLAGS)

@@ -10,6 +10,7 @@
  * reconcile.c  changes that another node of the cluster has made
  * privacy.c    privacy lists (XEP-0016)
  * report.c     reports of abuse (XEP-0377)
+ * reported.c   the message that a report names
  * portable.c   lists that come from another server, or go there (XEP-0227)
  * blocking.c   the block list (XEP-0191), and the plugin
  */
@@ -152,6 +153,24 @@ int reports_keep(struct mk_inst *i, struct mk_store *st, const struct mk_jid *re
 /* The request r has succeeded, so a message tells its sender of reports that were not stored. */
 void reports_refuse(struct mk_inst *i, struct mk_iq_req *r);
 int report_start(struct mk_inst *i);
+
+/* ---- reported.c: in jobs ---------------------------------------------------------------- */
+
+struct reported {
+	struct mk_str archive;         /* the reporter's bare address, or a group's */
+	int64_t id, edit;              /* 0: there is none                      */
+	struct mk_jid *author;         /* ref; only from reported_find          */
+};
+/*
+ * Finds the message that a <stanza-id/> names. That and `about` may be NULL. *out is zeroed after an error,
+ * and if the archive is not one that we can read. -MK_ENOENT: the reporter can read no such message of
+ * another person, or it is not by `about`.
+ */
+int reported_find(struct mk_store *st, const struct mk_jid *reporter, const struct mk_jid *about,
+	const struct mk_elem *stanza_id, struct reported *out);
+/* The JSON forms for n reports of one domain, which the caller frees; NULL for a message that is gone. */
+int reported_read(struct mk_store *st, struct mk_str domain, const struct reported *v, uint32_t n,
+	struct mk_json **out);
 
 /* ---- regions.c ------------------------------------------------------------------------- */
 

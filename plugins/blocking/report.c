@@ -1,11 +1,13 @@
 /*
  * blocking/report.c - reports of abuse (XEP-0377 0.4.1)
  *
- * A report comes with a block command, which is carried out whatever stands in the report. It is kept
- * for the operator, for a time that he chooses. Nothing goes to other servers.
+ * A report is a request of its own, or comes with a block command, which is carried out whatever stands in
+ * the report. It is kept for the operator, for a time that he chooses. Nothing goes to other servers.
  */
 #include "blocking.h"
 
+#include <meerkat/app_command.h>
+#include <meerkat/cursor.h>
 #include <meerkat/quota.h>
 #include <meerkat/status.h>
 #include <meerkat/svc/events.h>
@@ -17,11 +19,14 @@
 #include "../lib/json-members/json_members.h"
 
 #define NS_REPORTING "urn:xmpp:reporting:1"
+#define NS_JID       "urn:xmpp:jid:0"
 #define NS_SID       "urn:xmpp:sid:0"
 #define TEXT_MAX     4096
 #define MESSAGES_MAX 100
 #define SHOWN        1000
 #define SHOWN_MAX    10000
+#define SHOWN_BYTES  (4u << 20)        /* of the messages; a page ends soon after that */
+#define READ_AT_ONCE 50
 #define HOUR_MS      (60 * 60 * 1000)
 
 static const struct mk_column columns[] = {
@@ -31,18 +36,22 @@ static const struct mk_column columns[] = {
 	{ "about", MK_TEXT, MK_COL_INDEX },
 	{ "reason", MK_TEXT, 0 },
 	{ "text", MK_TEXT, MK_COL_NULL },
-	{ "messages", MK_TEXT, MK_COL_NULL },  /* ids in the reporter's archive */
+	{ "messages", MK_TEXT, MK_COL_NULL },  /* stanza ids, as the reporter has named them */
+	{ "archive", MK_TEXT, MK_COL_NULL },   /* these three: struct reported; since version 2 */
+	{ "entry", MK_INT, MK_COL_NULL },
+	{ "edit", MK_INT, MK_COL_NULL },
 	{ 0 }
 };
-enum { C_DOMAIN, C_ID, C_REPORTER, C_ABOUT, C_REASON, C_TEXT, C_MESSAGES, C_COUNT };
+enum { C_DOMAIN, C_ID, C_REPORTER, C_ABOUT, C_REASON, C_TEXT, C_MESSAGES, C_ARCHIVE, C_ENTRY, C_EDIT,
+	C_COUNT };
 static const char *const keys[] = { [C_REPORTER] = "reporter", [C_ABOUT] = "about", [C_REASON] = "reason",
 	[C_TEXT] = "text", [C_MESSAGES] = "messages" };
-const struct mk_table report_table = { .size = sizeof report_table, .version = 1,
+const struct mk_table report_table = { .size = sizeof report_table, .version = 2,
 	.name = "abuse_report", .columns = columns, .flags = MK_TABLE_TIME, .user = "reporter",
 	.needs = MK_NEEDS(0), .traits = MK_HOME_REGION,
 	.addresses = MK_ADDRESSES(
 		{ "reporter", MK_ADDRESS_HOME, NULL },
-		{ "about text", MK_ADDRESS_KEPT, "another user's report" },
+		{ "about text archive", MK_ADDRESS_KEPT, "another user's report" },
 		{ "reason messages", MK_ADDRESS_NONE, NULL }) };
 
 /* ---- keeping ------------------------------------------------------------------------------- */
@@ -60,8 +69,20 @@ static struct mk_value ids_of(struct mk_arena *a, const struct mk_elem *report)
 	return n != 0 ? mk_textz(ids) : mk_absent();
 }
 
-/* The event has the fields that `blocking reports` lists. */
-static int tell_events(struct mk_store *st, const struct mk_jid *reporter, const struct mk_value *row)
+static void put_fields(struct mk_json *to, const struct mk_value *row)
+{
+	for (int k = C_REPORTER; k <= C_MESSAGES; k++)
+		json_put_str(to, keys[k], mk_value_str(&row[k]));
+}
+
+static const char *digits(struct mk_store *st, const struct mk_value *v)
+{
+	return mk_arena_printf(mk_store_arena(st), "%lld", (long long)v->as.i);
+}
+
+/* The event has only the message's place, since no deletion would reach a text in it. */
+static int tell_events(struct mk_store *st, const struct mk_jid *reporter, const struct mk_value *row,
+	const struct reported *m)
 {
 	struct mk_inst *events;
 	const struct mk_events_svc *svc = service_at(mk_jid_domain(reporter), "events", &events);
@@ -70,8 +91,14 @@ static int tell_events(struct mk_store *st, const struct mk_jid *reporter, const
 		return 0;
 	struct mk_json *data = mk_json_object();
 
-	for (int k = C_REPORTER; k < C_COUNT; k++)
-		json_put_str(data, keys[k], mk_value_str(&row[k]));
+	put_fields(data, row);
+	if (row[C_ENTRY].type != 0) {
+		const struct mk_str archive = mk_value_str(&row[C_ARCHIVE]);
+
+		json_put_str(data, "chat",
+			mk_str_eq(archive, mk_jid_bare(reporter)) ? mk_jid_bare(m->author) : archive);
+		json_put_text(data, "cursor", digits(st, &row[C_ENTRY]));
+	}
 	const int r = svc->report(events, st, reporter, data);
 
 	mk_json_free(&data);
@@ -79,7 +106,7 @@ static int tell_events(struct mk_store *st, const struct mk_jid *reporter, const
 }
 
 static int keep(struct mk_inst *i, struct mk_store *st, const struct mk_jid *reporter,
-	const struct mk_jid *about, const struct mk_elem *report)
+	const struct mk_jid *about, const struct mk_elem *report, const struct reported *m)
 {
 	struct mk_str reason = mk_utf8_cut(mk_strz(mk_elem_attr(report, "reason")), 256);
 	struct mk_str text = mk_utf8_cut(mk_elem_child_text(report, "text", NS_REPORTING), TEXT_MAX);
@@ -87,12 +114,17 @@ static int keep(struct mk_inst *i, struct mk_store *st, const struct mk_jid *rep
 		mk_text(mk_jid_bare(reporter)), mk_textz(mk_jid_full(about)), mk_text(reason),
 		text.n != 0 ? mk_text(text) : mk_absent(), ids_of(mk_store_arena(st), report) };
 
+	if (m->id != 0) {
+		row[C_ARCHIVE] = mk_text(m->archive);
+		row[C_ENTRY] = mk_int(m->id);
+		row[C_EDIT] = mk_int(m->edit);
+	}
 	mk_metric_add(i, REPORTS, 1);
 	mk_log(i, MK_NOTICE, "a user reported abuse", "user=%s about=%s reason=%.*s",
 		mk_jid_full(reporter), mk_jid_full(about), (int)reason.n, reason.n != 0 ? reason.p : "");
 	if (mk_put(st, &report_table, row, MK_ANY) != MK_STORE_OK)
 		return -MK_EAGAIN;
-	return tell_events(st, reporter, row);
+	return tell_events(st, reporter, row, m);
 }
 
 static int measure(struct mk_inst *, struct mk_store *st, const struct mk_jid *account,
@@ -111,6 +143,20 @@ static int measure(struct mk_inst *, struct mk_store *st, const struct mk_jid *a
 static const struct mk_quota quota = { .size = sizeof quota, .name = "reports", .what = "reports of abuse",
 	.count_setting = "max_reports", .measure = measure };
 
+/* The block holds whatever the report names, so a message that can't be found is left out. */
+static int keep_with_block(struct mk_inst *i, struct mk_store *st, const struct mk_jid *reporter,
+	const struct mk_jid *about, const struct mk_elem *report)
+{
+	MK_SCRATCH(st);
+	struct reported m;
+
+	reported_find(st, reporter, about, mk_elem_child(report, "stanza-id", NS_SID), &m);
+	const int r = keep(i, st, reporter, about, report, &m);
+
+	mk_jid_unref(&m.author);
+	return r;
+}
+
 int reports_keep(struct mk_inst *i, struct mk_store *st, const struct mk_jid *reporter,
 	const struct mk_elem *block)
 {
@@ -127,7 +173,7 @@ int reports_keep(struct mk_inst *i, struct mk_store *st, const struct mk_jid *re
 		if (used.count < 0)
 			r = measure(i, st, reporter, &used);
 		if (r == 0 && mk_quota_fits(i, &quota, used, 1, 0) == 0)
-			r = keep(i, st, reporter, about, report);
+			r = keep_with_block(i, st, reporter, about, report);
 		else
 			refused++;
 		used.count++;
@@ -152,6 +198,52 @@ void reports_refuse(struct mk_inst *i, struct mk_iq_req *r)
 	mk_jid_unref(&server);
 }
 
+/* ---- a report without a block ------------------------------------------------------------------ */
+
+/* about may be NULL. */
+static int keep_request(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st,
+	const struct mk_jid *about)
+{
+	const struct mk_elem *report = mk_iq_payload(r);
+	struct mk_jid *reporter = mk_jid_to_bare(mk_iq_from(r));
+	struct reported m = { 0 };
+	int err = mk_quota_check(i, st, &quota, reporter, 1, 0);
+
+	if (err == 0)
+		err = reported_find(st, reporter, about, mk_elem_child(report, "stanza-id", NS_SID), &m);
+	if (err == 0 && about == NULL && m.author == NULL)
+		err = -MK_ENOENT;
+	if (err == 0)
+		err = keep(i, st, reporter, about != NULL ? about : m.author, report, &m);
+	mk_jid_unref(&m.author);
+	mk_jid_unref(&reporter);
+	return err;
+}
+
+static int on_report(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
+{
+	const struct mk_elem *report = mk_iq_payload(r), *jid = mk_elem_child(report, "jid", NS_JID);
+	const struct mk_jid *from = mk_iq_from(r);
+	struct mk_jid *about = NULL;
+	int err = 0;
+
+	if (mk_jid_local(from).n == 0 || !mk_str_eq(mk_jid_domain(from), mk_jid_domain(mk_iq_to(r))))
+		mk_iq_error(r, MK_ERR_FORBIDDEN, "Only users of this domain can report here.");
+	else if (mk_elem_attr_nonempty(report, "reason") == NULL ||
+	         (jid == NULL && mk_elem_child(report, "stanza-id", NS_SID) == NULL))
+		mk_iq_error(r, MK_ERR_BAD_REQUEST, "A report needs a reason, and an address or a message.");
+	else if (jid != NULL && mk_jid_parse(mk_elem_text(jid), &about) < 0)
+		mk_iq_error(r, MK_ERR_JID_MALFORMED, NULL);
+	else if ((err = keep_request(i, r, st, about)) == 0)
+		mk_iq_result(r, NULL);
+	else if (err == -MK_ENOENT)
+		mk_iq_error(r, MK_ERR_ITEM_NOT_FOUND, "You have got no such message.");
+	else if (err == -MK_ELIMIT)
+		mk_quota_refuse_iq(i, &quota, r);
+	mk_jid_unref(&about);
+	return err == -MK_ENOENT || err == -MK_ELIMIT ? 0 : err;
+}
+
 /* ---- the end of their time ------------------------------------------------------------------- */
 
 static void expire(struct mk_inst *i, struct mk_store *st)
@@ -163,8 +255,12 @@ static void expire(struct mk_inst *i, struct mk_store *st)
 
 int report_start(struct mk_inst *i)
 {
+	static const struct mk_iq request = { .size = sizeof request, .xmlns = NS_REPORTING, .name = "report",
+		.flags = MK_IQ_SET | MK_IQ_HOST | MK_IQ_ACCOUNT, .stored_fn = on_report };
 	int r = mk_cluster_every(i, HOUR_MS, expire);
 
+	if (r == 0)
+		r = mk_iq_handle(i, &request);
 	if (r == 0)
 		r = mk_quota_add(i, &quota);
 	return r < 0 ? r : mk_disco_feature(i, MK_DISCO_HOST, NS_REPORTING);
@@ -172,15 +268,60 @@ int report_start(struct mk_inst *i)
 
 /* ---- for the operator -------------------------------------------------------------------------- */
 
-static void show(struct mk_cmd *c, struct mk_store *st, const struct mk_value *v)
+/* Adds up to READ_AT_ONCE rows. Returns the bytes of their messages, or an error. */
+static int64_t show(struct mk_store *st, const struct mk_row *row, uint32_t n, struct mk_json *shown)
 {
-	mk_cmd_row(c);
-	mk_cmd_str(c, "id", mk_arena_printf(mk_store_arena(st), "%lld", (long long)v[C_ID].as.i));
-	cmd_time(c, "time", mk_uid_time(v[C_ID].as.i));
-	for (int k = C_REPORTER; k < C_COUNT; k++) {
-		struct mk_str s = mk_value_str(&v[k]);
-		mk_cmd_str(c, keys[k], mk_arena_strndup(mk_store_arena(st), s.n != 0 ? s.p : "", s.n));
+	MK_SCRATCH(st);
+	struct mk_json *messages[READ_AT_ONCE];
+	struct reported places[READ_AT_ONCE] = { 0 };
+	int64_t bytes = 0;
+	char time[32];
+
+	for (uint32_t k = 0; k < n; k++)
+		if (row[k].v[C_ENTRY].type != 0)
+			places[k] = (struct reported){ mk_value_str(&row[k].v[C_ARCHIVE]),
+				row[k].v[C_ENTRY].as.i, row[k].v[C_EDIT].as.i, NULL };
+	const int r = reported_read(st, mk_value_str(&row->v[C_DOMAIN]), places, n, messages);
+
+	for (uint32_t k = 0; k < n; k++) {
+		struct mk_json *o = mk_json_object();
+		struct mk_json *message = messages[k] != NULL ? messages[k] : mk_json_new_null();
+
+		mk_time_format(time, mk_uid_time(row[k].v[C_ID].as.i));
+		json_put_text(o, "id", digits(st, &row[k].v[C_ID]));
+		json_put_text(o, "time", time);
+		put_fields(o, row[k].v);
+		bytes += (int64_t)mk_json_write(mk_store_arena(st), message).n;
+		mk_json_put(o, "message", message);
+		mk_json_put(shown, NULL, o);
 	}
+	return r < 0 ? r : bytes;
+}
+
+static int show_page(struct mk_cmd *c, struct mk_store *st, const struct mk_rows *rows)
+{
+	struct mk_json *answer = mk_json_object(), *shown = mk_json_array();
+	int64_t bytes = 0, added = 0;
+	uint32_t k = 0;
+
+	mk_json_put(answer, "ok", mk_json_new_bool(true));
+	mk_json_put(answer, "rows", shown);
+	for (uint32_t n; k < rows->n && added >= 0 && bytes < SHOWN_BYTES; k += n, bytes += added) {
+		n = rows->n - k < READ_AT_ONCE ? rows->n - k : READ_AT_ONCE;
+		added = show(st, rows->row + k, n, shown);
+	}
+	if (added < 0) {
+		mk_json_free(&answer);
+		return cmd_no_storage(c);
+	}
+	if (rows->more || k < rows->n) {
+		mk_json_put(answer, "more", mk_json_new_bool(true));
+		json_put_text(answer, "next", digits(st, &rows->row[k - 1].v[C_ID]));
+	}
+	struct mk_cmd_deferred *d = mk_cmd_defer(c);
+
+	mk_cmd_answer(&d, answer);
+	return 0;
 }
 
 static int run_list(struct mk_inst *, struct mk_cmd *c, struct mk_store *st)
@@ -207,12 +348,7 @@ static int run_list(struct mk_inst *, struct mk_cmd *c, struct mk_store *st)
 	s = mk_query(st, &report_table, &partition, &newest, &rows);
 	if (s != MK_STORE_OK && s != MK_STORE_NOTFOUND)
 		return cmd_no_storage(c);
-	for (uint32_t k = 0; k < rows.n; k++)
-		show(c, st, rows.row[k].v);
-	if (rows.more)
-		mk_cmd_more(c, mk_arena_printf(mk_store_arena(st), "%lld",
-			(long long)rows.row[rows.n - 1].v[C_ID].as.i));
-	return 0;
+	return rows.n != 0 ? show_page(c, st, &rows) : 0;
 }
 
 static const struct mk_arg list_args[] = {
@@ -225,5 +361,6 @@ static const struct mk_command command_list = { .size = sizeof command_list,
 	.name = "blocking reports",
 	.rest = "GET /domains/{domain}/reports", .who = MK_CMD_FOR_DOMAIN,
 	.doc = "Lists reports of abuse, the newest first.",
-	.args = list_args, .run = run_list, .result = "[id, time, reporter, about, reason, text, messages]" };
+	.args = list_args, .run = run_list,
+	.result = "[id, time, reporter, about, reason, text, messages, message:object]" };
 const struct mk_command *const report_commands[] = { &command_list, NULL };

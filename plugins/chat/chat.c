@@ -90,6 +90,16 @@ static void on_reading(struct mk_inst *i, const struct mk_cluster_msg *m, struct
 	reply_from_job(i, m, q, mk_streq(m->name, ASK_LIST) ? list_read : history_read);
 }
 
+/* A search of all chats asks each group's archive, so it counts as a request. */
+static void on_search(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *,
+	struct mk_cluster_question *q)
+{
+	if (q != NULL && m->about != NULL && chat_type_of(i, m->about) != CHAT_GROUP &&
+		!admit(i, m->about, &q))
+		return;
+	reply_from_job(i, m, q, search_read);
+}
+
 static void stop(struct mk_inst *i)
 {
 	struct state *state = mk_inst_data(i);
@@ -114,6 +124,7 @@ static int start(struct mk_inst *i)
 		{ ASK_REQUEST, on_request },
 		{ ASK_HISTORY, on_reading },
 		{ ASK_LIST, on_reading },
+		{ ASK_SEARCH, on_search },
 	};
 	static const struct mk_removal_handler removal = { .size = sizeof removal,
 		.forget = recipients_forget };

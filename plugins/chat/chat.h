@@ -3,7 +3,7 @@
  *
  * commands.c and compose.c check a command's arguments on the node that was asked. ask.c passes the rest to
  * the home of the account or room as a question, and defers the command until the reply comes. There send.c,
- * request.c, history.c or list.c replies with the command's answer, as JSON text.
+ * request.c, history.c, search.c or list.c replies with the command's answer, as JSON text.
  */
 #ifndef CHAT_H
 #define CHAT_H
@@ -17,6 +17,8 @@
 #define NS_CHAT_STATES "http://jabber.org/protocol/chatstates"
 #define NS_CONVERSATION "erlang-solutions.com:xmpp:inbox:0#conversation"
 #define NS_POSITIONS "esl:xmpp:smart-markers:0"
+#define NS_REPORTING "urn:xmpp:reporting:1"
+#define NS_RETRACT "urn:xmpp:message-retract:1"
 #define NS_PUSH "urn:xmpp:push:0"
 
 /* The questions. Nodes send each other these names. */
@@ -27,6 +29,7 @@
 #define ASK_PASSED "passed"       /* empty; answered when the recipient's side has handled what came before */
 #define ASK_REQUEST "request"     /* an <iq/> to the account itself */
 #define ASK_HISTORY "history"     /* JSON: see history_question */
+#define ASK_SEARCH "search"       /* JSON: "text", "limit", "before", and "other" and "is_group" as above */
 #define ASK_LIST "list"           /* JSON: "limit" and "before"; without a limit, the unread counts */
 
 /* A page ends when its rows have so many bytes. With one more row, it still fits MK_REGION_BYTES. */
@@ -102,7 +105,7 @@ int check_characters(struct mk_cmd *c);
 typedef int compose_fn(struct mk_cmd *c, struct mk_stanza *s);
 compose_fn compose_message, compose_edit, compose_deletion, compose_reactions, compose_marker;
 compose_fn compose_settings, compose_positions, compose_blocklist, compose_block, compose_unblock,
-	compose_push;
+	compose_push, compose_report;
 
 /* ---- history.c ------------------------------------------------------------------------------- */
 
@@ -114,7 +117,8 @@ struct history_query {
 	int64_t messages;      /* a limit of the rows of that kind, or 0 */
 	int64_t depth;         /* entries to look at */
 	const char *own;       /* only the user's own entry with this client_id, or its refusal; or NULL */
-	const char *id;        /* only the entry with this id in a group; or NULL */
+	const char *id;        /* only the entry with this id in a group, or this cursor; or NULL */
+	const struct mk_jid *author; /* for `own`, in place of the user; only for history_search */
 };
 /* Writes the question ASK_HISTORY, and returns the owner of the archive. */
 const struct mk_jid *history_question(struct mk_arena *a, const struct history_query *h, struct mk_str *out);
@@ -124,6 +128,12 @@ struct mk_archive_entry;
 struct mk_json *history_form(const struct mk_jid *user, const struct mk_archive_entry *e);
 /* In a job at the home of the archive's owner: the answer to that question. */
 struct mk_json *history_search(struct mk_inst *i, struct mk_store *st, const struct history_query *h);
+
+/* In a job: 1 if she is in the group, -MK_ENOENT if not, or an error of storage. */
+int history_may_read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *group,
+	const struct mk_jid *user);
+/* How many entries of unknown size may be read at a time: up to 50. */
+uint32_t history_batch_size(void);
 
 /* ---- repeats.c: the sends of the last minutes; any thread ------------------------------------ */
 
@@ -169,7 +179,8 @@ void after_refusals(struct mk_inst *i, const struct mk_jid *user, void (*then)(s
 
 /* ---- the others ------------------------------------------------------------------------------ */
 
-reader_fn list_read;
+reader_fn list_read, search_read;
+int run_remove(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st);
 mk_cluster_fn on_send, on_typing, on_barrier, on_passed, on_request;
 enum mk_verdict on_deliver(struct mk_inst *i, struct mk_ev_stanza *ev);
 extern const struct mk_command *const chat_commands[];

@@ -13,7 +13,10 @@
 #include <meerkat/send.h>
 #include <meerkat/svc/send-guard.h>
 
+#include "../lib/json-members/json_members.h"
+
 #define ID_BYTES 128
+#define SEARCH_BYTES 256
 #define PAGE_ROWS 100
 #define HISTORY_DEPTH 1000 /* entries for one page, with those that have no JSON form */
 
@@ -134,6 +137,7 @@ RUN(positions, send_request(i, c, st, "get", compose_positions))
 RUN(blocks, send_request(i, c, st, "get", compose_blocklist))
 RUN(block, send_request(i, c, st, "set", compose_block))
 RUN(unblock, send_request(i, c, st, "set", compose_unblock))
+RUN(report, send_request(i, c, st, "set", compose_report))
 RUN(push, send_request(i, c, st, "set", compose_push))
 
 /* ---- reading --------------------------------------------------------------------------------- */
@@ -187,6 +191,29 @@ static int run_history(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	const struct mk_jid *owner = history_question(scratch(st), &h, &question);
 
 	return ask_for_command(i, c, owner, ASK_HISTORY, question);
+}
+
+static int run_search(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+{
+	const char *text = mk_cmd_arg(c, "text");
+	struct page p;
+	const int r = read_page(i, c, st, &p);
+
+	if (r < 0)
+		return r;
+	if (*text == '\0' || strlen(text) > SEARCH_BYTES)
+		return mk_cmd_fail(c, -MK_EINVAL, "'text' must have 1 to %d bytes", SEARCH_BYTES);
+	const struct parties *of = &p.parties;
+	struct mk_json *question = mk_json_object();
+
+	put_text(question, "text", text);
+	put_text(question, "other",
+		of->with == NULL ? NULL : mk_jid_full(of->is_group ? of->user : of->with));
+	mk_json_put(question, "is_group", mk_json_new_bool(of->is_group));
+	mk_json_put(question, "limit", mk_json_new_int(p.limit));
+	mk_json_put(question, "before", mk_json_new_int(p.after));
+	return ask_for_command(i, c, of->is_group ? of->with : of->user, ASK_SEARCH,
+		json_finish(scratch(st), &question));
 }
 
 static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
@@ -243,6 +270,7 @@ static int run_events(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 #define CHAT USER, { "with", MK_ARG_JID | MK_ARG_ANYBODY, false, "a person, or a MUC Light group" }
 #define MESSAGE CHAT, { "id", MK_ARG_TEXT, false, "the id of a message in that chat" }
 #define CLIENT_ID { "client_id", MK_ARG_TEXT, true, "a unique id; a repeat with it is not sent again" }
+#define CURSOR { "cursor", MK_ARG_TEXT, false, "the cursor of a message in her history of that chat" }
 #define BLOCKED USER, { "blocked", MK_ARG_JID | MK_ARG_ANYBODY, false, "an address, or a whole domain" }
 #define PAGE \
 	{ "after", MK_ARG_TEXT, true, "continue behind this cursor" }, \
@@ -256,7 +284,8 @@ static int run_events(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 static const struct mk_arg user_args[] = { USER, { 0 } };
 static const struct mk_arg chat_args[] = { CHAT, { 0 } };
 static const struct mk_arg list_args[] = { USER, PAGE, { 0 } };
-static const struct mk_arg send_args[] = { CHAT, CONTENT, CLIENT_ID, { 0 } };
+static const struct mk_arg send_args[] = { CHAT, CONTENT, CLIENT_ID,
+	{ "automatic", MK_ARG_FLAG, true, "a program sends it, so her unread messages stay unread" }, { 0 } };
 static const struct mk_arg edit_args[] = { MESSAGE, CONTENT, CLIENT_ID, { 0 } };
 static const struct mk_arg message_args[] = { MESSAGE, CLIENT_ID, { 0 } };
 static const struct mk_arg unblock_args[] = { BLOCKED, { 0 } };
@@ -276,6 +305,15 @@ static const struct mk_arg events_args[] = { USER,
 static const struct mk_arg block_args[] = { BLOCKED,
 	{ "report", MK_ARG_TEXT, true, "also report it to the operator" },
 	{ "text", SAID(MK_ARG_TEXT), true, "what the report says" }, { 0 } };
+static const struct mk_arg search_args[] = { USER,
+	{ "text", SAID(MK_ARG_TEXT), false, "words, or their beginnings, which a message must all have" },
+	{ "with", MK_ARG_JID | MK_ARG_ANYBODY, true, "only in the chat with this person or group" }, PAGE,
+	{ 0 } };
+static const struct mk_arg report_args[] = { CHAT, CURSOR,
+	{ "reason", MK_ARG_TEXT, false, "what is wrong with it" },
+	{ "text", SAID(MK_ARG_TEXT), true, "what the report says" }, { 0 } };
+static const struct mk_arg remove_args[] = { USER,
+	{ "with", MK_ARG_JID | MK_ARG_ANYBODY, false, "the message's author" }, CURSOR, { 0 } };
 static const struct mk_arg push_args[] = { USER,
 	{ "service", MK_ARG_JID | MK_ARG_ANYBODY, false, "the address of the push service" },
 	{ "node", SAID(MK_ARG_TEXT), false, "the device's name at that service" },
@@ -286,6 +324,7 @@ static const struct mk_arg_values values[] = {
 	{ "order", "newest|oldest", NULL, NULL },
 	{ "box", "inbox|archive", NULL, NULL },
 	{ "report", "spam|abuse", NULL, NULL },
+	{ "reason", "spam|abuse", NULL, NULL },
 	{ 0 },
 };
 
@@ -326,9 +365,18 @@ COMMAND(block, "PUT", "/blocks/{blocked}", block_args, NULL, "Adds an address to
 COMMAND(unblock, "DELETE", "/blocks/{blocked}", unblock_args, NULL,
 	"Removes an address from an account's block list.");
 COMMAND(push, "POST", "/push", push_args, NULL, "Registers a device for an account's push notifications.");
+COMMAND(search, "GET", "/search", search_args,
+	"[kind, id, client_id, cursor, chat, type, from, time, text, reply_to, data:object, files:list, "
+	"encrypted:bool, deleted:bool]", "Finds messages in an account's chats, the newest first.");
+COMMAND(report, "POST", "/chats/{with}/reports", report_args, NULL,
+	"Reports a message to the operator, without blocking its author.");
+static const struct mk_command command_remove = { .size = sizeof command_remove, .name = "chat remove",
+	.doc = "Deletes a message that an account has got in a direct chat, also if its author is gone.",
+	.rest = "DELETE /accounts/{user}/chats/{with}/received/{cursor}", .args = remove_args,
+	.run = run_remove, .place = MK_CMD_HOME, .who = MK_CMD_FOR_DOMAIN };
 /* clang-format on */
 
 const struct mk_command *const chat_commands[] = { &command_typing, &command_events, &command_list,
 	&command_unread, &command_set, &command_history, &command_send, &command_edit, &command_delete,
 	&command_react, &command_read, &command_positions, &command_blocks, &command_block, &command_unblock,
-	&command_push, NULL };
+	&command_push, &command_search, &command_report, &command_remove, NULL };

@@ -11,7 +11,6 @@
 
 #include "../lib/json-members/json_members.h"
 
-#define NS_RETRACT "urn:xmpp:message-retract:1"
 #define DATA_TYPE "urn:meerkat:chat:data"
 #define FILES_MAX 10
 #define REACTIONS_MAX 20
@@ -38,7 +37,8 @@ static int refuse_characters(struct mk_cmd *c, const char *name)
 
 int check_characters(struct mk_cmd *c)
 {
-	static const char *const names[] = { "text", "data", "reply_to", "id", "client_id", "node" };
+	static const char *const names[] = { "text", "data", "reply_to", "id", "client_id", "node",
+		"cursor" };
 
 	for (size_t k = 0; k < sizeof names / sizeof *names; k++)
 		if (!fits_xml(mk_cmd_arg(c, names[k])))
@@ -213,6 +213,8 @@ int compose_message(struct mk_cmd *c, struct mk_stanza *s)
 	const int r = add_content(c, s);
 
 	mk_elem_add(mk_stanza_root(s), "markable", MK_NS_CHAT_MARKERS);
+	if (mk_cmd_flag(c, "automatic"))
+		mk_elem_add(mk_stanza_root(s), "automatic", MK_NS_AUTOMATIC);
 	return r;
 }
 
@@ -296,19 +298,40 @@ static struct mk_elem *add_item(struct mk_cmd *c, struct mk_stanza *s, const cha
 	return item;
 }
 
-int compose_block(struct mk_cmd *c, struct mk_stanza *s)
+static int add_report(struct mk_cmd *c, struct mk_elem *parent, const char *reason)
 {
-	const char *reason = mk_cmd_arg(c, "report"), *text = mk_cmd_arg(c, "text");
-	struct mk_elem *item = add_item(c, s, "block"), *report;
+	struct mk_elem *report = mk_elem_add(parent, "report", NS_REPORTING);
+	const char *text = mk_cmd_arg(c, "text");
 
-	if (reason == NULL)
-		return text == NULL ? 0 : mk_cmd_fail(c, -MK_EINVAL, "'text' needs 'report'");
 	if (mk_strz(text).n > REPORT_BYTES)
 		return mk_cmd_fail(c, -MK_ELIMIT, "the text of a report can have %d bytes", REPORT_BYTES);
-	report = mk_elem_add(item, "report", "urn:xmpp:reporting:1");
 	mk_elem_setf(report, "reason", "urn:xmpp:reporting:%s", reason);
 	add_if_given(report, "text", text);
 	return 0;
+}
+
+int compose_block(struct mk_cmd *c, struct mk_stanza *s)
+{
+	struct mk_elem *item = add_item(c, s, "block");
+
+	if (mk_cmd_arg(c, "report") != NULL)
+		return add_report(c, item, mk_cmd_arg(c, "report"));
+	return mk_cmd_arg(c, "text") == NULL ? 0 : mk_cmd_fail(c, -MK_EINVAL, "'text' needs 'report'");
+}
+
+/* In a group, `blocking` takes the author from the message. */
+int compose_report(struct mk_cmd *c, struct mk_stanza *s)
+{
+	const bool is_group = mk_claim_writes_to_accounts(mk_cmd_arg_jid(c, "with"));
+	const int r = add_report(c, mk_stanza_root(s), mk_cmd_arg(c, "reason"));
+	struct mk_elem *report = mk_elem_first(mk_stanza_root(s));
+	struct mk_elem *id = mk_elem_add(report, "stanza-id", "urn:xmpp:sid:0");
+
+	mk_elem_set(id, "by", mk_cmd_arg(c, is_group ? "with" : "user"));
+	mk_elem_set(id, "id", mk_cmd_arg(c, "cursor"));
+	if (!is_group)
+		mk_elem_add_text(report, "jid", "urn:xmpp:jid:0", mk_strz(mk_cmd_arg(c, "with")));
+	return r;
 }
 
 int compose_unblock(struct mk_cmd *c, struct mk_stanza *s)

@@ -44,7 +44,6 @@ struct reader {
 	struct mk_store *st;
 	const struct mk_archive_svc *svc;
 	struct mk_inst *archive;
-	int membership; /* as may_read returns it */
 	struct mk_json *rows;
 	size_t bytes;
 	int64_t messages;
@@ -56,16 +55,36 @@ struct reader {
 	int n;
 };
 
-static bool ask_room(struct mk_inst *giver, const void *fns, void *reader)
+struct membership {
+	struct mk_store *st;
+	const struct mk_jid *group, *user;
+	int result;
+};
+
+static bool ask_room(struct mk_inst *giver, const void *fns, void *membership)
 {
 	const struct mk_room_readers_svc *svc = fns;
-	struct reader *r = reader;
+	struct membership *m = membership;
 	bool hides_authors;
 
-	if (!mk_claim_is_of(giver, r->query.with))
+	if (!mk_claim_is_of(giver, m->group))
 		return true;
-	r->membership = svc->may_read(giver, r->st, r->query.with, r->query.user, &hides_authors);
+	m->result = svc->may_read(giver, m->st, m->group, m->user, &hides_authors);
 	return false;
+}
+
+int history_may_read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *group,
+	const struct mk_jid *user)
+{
+	struct membership m = { st, group, user, 0 };
+
+	mk_service_each(i, mk_claim_domain(group), "room-readers", 1, ask_room, &m);
+	return m.result != 0 ? m.result : -MK_ENOENT;
+}
+
+static const struct mk_jid *author_of(const struct history_query *h)
+{
+	return h->author != NULL ? h->author : h->user;
 }
 
 /* Of an error that refusals.c has archived. Its id is that of the refused entry. */
@@ -105,7 +124,7 @@ static struct mk_json *form_of(const struct history_query *h, const struct mk_ar
 		return refusal_form(h, e);
 	struct mk_json *form = mk_chat_json(e->message, mk_jid_bare(h->user), e->id);
 
-	if (h->own != NULL && !mk_streq(json_optional_at(form, "from"), mk_jid_full(h->user)))
+	if (h->own != NULL && !mk_streq(json_optional_at(form, "from"), mk_jid_full(author_of(h))))
 		mk_json_free(&form);
 	return form;
 }
@@ -161,6 +180,11 @@ static uint32_t batch_size(size_t entry_bytes)
 	return n < BATCH_MIN ? BATCH_MIN : n > BATCH ? BATCH : (uint32_t)n;
 }
 
+uint32_t history_batch_size(void)
+{
+	return batch_size(ENTRY_BYTES);
+}
+
 /* Returns the id at which the next page begins, 0 at the end, or an error. */
 static int64_t read_range(struct reader *r, const struct mk_jid *owner)
 {
@@ -171,7 +195,7 @@ static int64_t read_range(struct reader *r, const struct mk_jid *owner)
 
 	/* A room's archive finds entries by their author. */
 	if (h->is_group)
-		range.with = h->own != NULL ? h->user : NULL;
+		range.with = h->own != NULL ? author_of(h) : NULL;
 	for (int64_t seen = 0; seen < h->depth && !is_full(r);) {
 		MK_SCRATCH(r->st);
 		const size_t before = mk_arena_bytes(mk_store_arena(r->st));
@@ -206,14 +230,10 @@ static struct mk_json *read_chat(struct mk_inst *i, struct reader *r, const stru
 {
 	const struct history_query *h = &r->query;
 	const struct mk_str domain = h->is_group ? mk_claim_domain(owner) : mk_jid_domain(owner);
+	const int membership = h->is_group ? history_may_read(i, r->st, owner, h->user) : 1;
 
-	if (h->is_group) {
-		mk_service_each(i, domain, "room-readers", 1, ask_room, r);
-		if (r->membership < 0 && r->membership != -MK_ENOENT)
-			return storage_failure();
-		if (r->membership != 1)
-			return not_in_group(h->user, owner);
-	}
+	if (membership != 1)
+		return membership == -MK_ENOENT ? not_in_group(h->user, owner) : storage_failure();
 	r->svc = service_at(domain, "archive", &r->archive);
 	if (r->svc == NULL)
 		return failure("not-found", "this needs the plugin mam");

@@ -9,6 +9,7 @@
 
 #include <meerkat/map.h>
 #include <meerkat/svc/archive.h>
+#include <meerkat/svc/inbox.h>
 #include <pthread.h>
 
 #include "../lib/json-members/json_members.h"
@@ -59,6 +60,14 @@ void refusals_free(struct refusals **r)
 	*r = NULL;
 }
 
+static int tell_inbox(struct mk_inst *i, struct mk_store *st, const struct history_query *h)
+{
+	struct mk_inst *inbox;
+	const struct mk_inbox_svc *svc = mk_service_get(i, "inbox", 1, &inbox);
+
+	return svc != NULL && svc->refused != NULL ? svc->refused(inbox, st, h->user, h->with, h->own) : 0;
+}
+
 static void find_message(struct mk_inst *i, struct mk_store *st, void *note)
 {
 	struct step *s = note;
@@ -76,6 +85,9 @@ static void find_message(struct mk_inst *i, struct mk_store *st, void *note)
 	s->is_archived = kind != NULL && !mk_streq(kind, "failed");
 	if (mk_streq(json_optional_at(answer, "code"), "try-again"))
 		mk_log(i, MK_WARN, "storage does not answer, so a refused message is not marked as failed",
+			"user=%s", mk_jid_full(h.user));
+	if (mk_streq(kind, "message") && tell_inbox(i, st, &h) < 0)
+		mk_log(i, MK_WARN, "storage does not answer, so a refused message leaves its chat read",
 			"user=%s", mk_jid_full(h.user));
 	mk_json_free(&answer);
 }

@@ -48,6 +48,7 @@ static const struct service {
 	{ NS_POSITIONS, "markers", positions_of },
 	{ NS_CONVERSATION, "inbox", NULL },
 	{ NS_PUSH, "push", NULL },
+	{ NS_REPORTING, "blocking", NULL },
 };
 
 struct request {
@@ -64,6 +65,9 @@ static struct mk_json *failure_of(const struct service *service, const struct mk
 		return failure("not-found", "this needs the plugin %s", service->plugin);
 	if (condition == MK_ERR_ITEM_NOT_FOUND && mk_streq(service->xmlns, NS_CONVERSATION))
 		return failure("not-found", "the list has no such chat");
+	if (condition == MK_ERR_RESOURCE_CONSTRAINT && mk_streq(service->xmlns, NS_REPORTING) &&
+		mk_elem_child(error, "text", NULL) != NULL)
+		return failure("limit", "%s", text);
 	return refusal(condition, text);
 }
 

@@ -88,6 +88,8 @@ const struct shape shapes[] = {
 		{ "last", "Entry?", NULL }, NAMED), NULL },
 	{ "chat_unread_result", NULL, FIELDS({ "chats", "int", NULL }, { "messages", "int", NULL }), NULL },
 	{ "chat_history_result", NULL, FIELDS({ "items", "Entry[]", NULL }), NULL },
+	{ "chat_search_result", NULL, FIELDS({ "items", "Entry[]", NULL }), NULL },
+	{ "blocking_reports_item", NULL, FIELDS({ "message", "Entry?", NULL }), NULL },
 	{ "chat_positions_result", NULL, FIELDS({ "items", "chat_positions_item[]", NULL }), NULL },
 	{ "chat_positions_item", NULL, FIELDS(
 		{ "from", "text", NULL },
@@ -141,8 +143,9 @@ const struct shape shapes[] = {
 		{ "about", "text", NULL },
 		{ "reason", "text", "Such as urn:xmpp:reporting:spam." },
 		{ "text", "text", "May be empty." },
-		{ "messages", "text", "The cursors that the reporter has named, with spaces between them." }),
-		NULL },
+		{ "messages", "text", "The cursors that the reporter has named, with spaces between them." },
+		{ "chat?", "text", "The author or the group, if the server has found the message." },
+		{ "cursor?", "text", "That message's cursor in the reporter's history." }), NULL },
 	{ 0 },
 };
 /* clang-format on */

@@ -41,6 +41,13 @@ static bool is_own_group(const struct mk_jid *account, const struct entry *e)
 	return is;
 }
 
+static bool has_own_last(struct mk_arena *a, const struct mk_jid *account, const struct entry *e)
+{
+	struct mk_elem *last;
+
+	return mk_elem_read(a, e->message, &last) == 0 && is_last_own(account, e, last);
+}
+
 bool entry_forget(struct mk_arena *a, const struct mk_jid *account, const struct mk_deletion *d,
 	struct entry *e)
 {
@@ -51,8 +58,26 @@ bool entry_forget(struct mk_arena *a, const struct mk_jid *account, const struct
 	e->message = stays ? emptied(a, was.message) : MK_STR_NONE;
 	/* Only the purge of one author leaves earlier messages. */
 	if (e->unread != 0 && e->message.p != was.message.p && counts_exactly(account))
-		e->unread = mk_deletion_is_of_room(d) && d->peer.n != 0 ? e->unread - 1 : 0;
+		e->unread = !mk_deletion_is_of_room(d) || d->peer.n == 0 ? 0
+			: e->unread - !has_own_last(a, account, &was);
 	return e->message.p != was.message.p;
+}
+
+int entry_forget_sender(struct mk_store *st, const struct mk_jid *account, struct entry *e)
+{
+	struct mk_arena *a = mk_store_arena(st);
+	const struct entry was = *e;
+
+	e->unread = 0;
+	e->position = e->id;
+	if (has_own_last(a, account, e))
+		return was.unread != 0;
+	const struct mk_str empty = e->message = emptied(a, was.message);
+	const int r = recount(st, account, e, &(struct doubts){ 0 });
+
+	if (e->message.p == empty.p && e->muted < mk_retention_ms())
+		e->message = MK_STR_NONE;
+	return r < 0 ? r : e->message.p != was.message.p;
 }
 
 static int covers(struct mk_store *st, const struct mk_deletion *d, const struct mk_value *row, int64_t id)
@@ -89,14 +114,16 @@ static int remove_page(struct mk_store *st, const struct mk_deletion *d, const s
 		row_read(page->row[k].v, &trial);
 		v[n].e = trial;
 		r = covers(st, d, page->row[k].v, trial.id);
-		v[n].loses_last = r > 0 && entry_forget(mk_store_arena(st), account, d, &trial);
+		v[n].loses_last = r > 0 &&
+			(d->reason == MK_DELETE_SENT ||
+			 entry_forget(mk_store_arena(st), account, d, &trial));
 		r = r < 0 ? r : needs_recount(st, d, page->row[k].v, &v[n]);
 		v[n].needs_recount = r > 0 && counts_exactly(account);
 		n += v[n].loses_last || v[n].needs_recount;
 	}
 	/* The rows of an account that moves are being copied or erased, and its next region expires them. */
 	if (r >= 0 && n != 0 && !mk_region_is_remote(account) &&
-	    (d->reason == MK_DELETE_PURGED || !mk_account_is_moving(account)))
+	    (d->reason != MK_DELETE_EXPIRED || !mk_account_is_moving(account)))
 		r = mk_store_code(entries_forget(st, account, d, v, n, removed));
 	mk_jid_unref(&account);
 	return r < 0 ? r : 0;
@@ -134,8 +161,9 @@ static int remove_copies(struct mk_inst *i, struct mk_store *st, const struct mk
 	if (d->retraction != NULL)
 		return mk_store_failure(missed_retraction(st, d->retraction));
 	/* limit.c merges the deltas that retention covers. */
-	if (d->reason == MK_DELETE_PURGED) {
+	if (d->reason != MK_DELETE_EXPIRED)
 		r = mk_deletion_each_page(st, d, &inbox_news, merge_page, n);
+	if (d->reason == MK_DELETE_PURGED) {
 		if (!d->is_dry_run)
 			purged_until = mk_uid();
 		wide.search.until = INT64_MAX;
@@ -150,7 +178,8 @@ static int remove_copies(struct mk_inst *i, struct mk_store *st, const struct mk
 }
 
 const struct mk_copy_holder inbox_holder = { sizeof inbox_holder,
-	MK_DELETE_EXPIRED | MK_DELETE_PURGED | MK_DELETE_RETRACTED_ABSENT, remove_copies, "inbox" };
+	MK_DELETE_EXPIRED | MK_DELETE_PURGED | MK_DELETE_RETRACTED_ABSENT | MK_DELETE_SENT, remove_copies,
+	"inbox" };
 
 enum mk_store_status copies_expire(struct mk_inst *i, struct mk_store *st, const struct mk_value *owner,
 	int64_t until)

@@ -47,9 +47,10 @@ static const struct mk_column entry_columns[] = { OWNER,
 	{ "usec", MK_INT, MK_COL_NULL },       /* since version 2               */
 	{ "read_id", MK_INT, MK_COL_NULL },    /* entry.position; since version 3 */
 	{ "newest", MK_INT, MK_COL_NULL },     /* since version 3               */
+	{ "earlier_read_id", MK_INT, MK_COL_NULL },    /* entry.earlier_position; since version 3 */
 	{ 0 }
 };
-enum { ID = 2, WITH, BOX, IS_UNREAD, UNREAD, MUTED, MESSAGE, USEC, POSITION, NEWEST, COLUMNS };
+enum { ID = 2, WITH, BOX, IS_UNREAD, UNREAD, MUTED, MESSAGE, USEC, POSITION, NEWEST, EARLIER, COLUMNS };
 const struct mk_table inbox_entry = { .size = sizeof inbox_entry, .version = 3,
 	.name = "inbox_entry", .columns = entry_columns, .flags = MK_TABLE_OWNED,
 	.needs = MK_NEEDS(MK_NEED_BATCH | MK_NEED_CONDITIONS), .group = "inbox", .feature = "inbox",
@@ -97,7 +98,8 @@ void row_read(const struct mk_value *v, struct entry *e)
 	*e = (struct entry){ .id = v[ID].as.i, .with = mk_value_str(&v[WITH]),
 		.box = mk_value_str(&v[BOX]), .message = mk_value_str(&v[MESSAGE]),
 		.unread = v[UNREAD].as.i, .muted = v[MUTED].as.i, .usec = int_or_zero(&v[USEC]),
-		.position = int_or_zero(&v[POSITION]), .newest = int_or_zero(&v[NEWEST]) };
+		.position = int_or_zero(&v[POSITION]), .newest = int_or_zero(&v[NEWEST]),
+		.earlier_position = int_or_zero(&v[EARLIER]) };
 	/* Imports and older nodes write neither. */
 	advance(&e->newest, e->id);
 	if (e->unread == 0)
@@ -118,6 +120,7 @@ static void row_write(const struct mk_jid *account, const struct entry *e, struc
 	v[USEC] = mk_int(e->usec);
 	v[POSITION] = mk_int(e->position);
 	v[NEWEST] = mk_int(e->newest);
+	v[EARLIER] = mk_int(e->earlier_position);
 }
 
 static const struct mk_table *table_of(const struct entry *e)
@@ -210,6 +213,8 @@ static void mark(const struct work *w, struct talk *t, struct mk_str target, int
 	struct marker *m;
 	int64_t uid;
 
+	if (target.n != 0)
+		e->earlier_position = 0;
 	if (e->unread == 0 || target.n == 0)
 		return;
 	m = mk_arena_alloc(a, sizeof *m);
@@ -239,6 +244,8 @@ static void amend(const struct work *w, struct talk *t, const struct mk_value *v
 	}
 	if (flags & NEWS_IS_DOUBT && v[NEWS_READ].type != 0)
 		mark(w, t, mk_value_str(&v[NEWS_READ]), id);
+	/* A tombstone does not tell whether its message has moved the position. */
+	e->earlier_position = 0;
 	retract_last(a, w->account, e, message, v[NEWS_LAST].as.i);
 	if (message.n != 0) {
 		t->doubts.retraction = message;
@@ -311,6 +318,9 @@ static void enter(struct work *w, struct talk *t, const struct mk_value *v)
 	if (flags & NEWS_IS_OVER || (flags & NEWS_IS_BACK && mk_str_eqz(e->box, "bin")))
 		*e = (struct entry){ .with = e->with };
 	if (flags & NEWS_IS_RESET) {
+		/* Her messages in a row may all be refused. The delta may also have the other side's. */
+		if (e->unread != 0 || e->earlier_position == 0)
+			e->earlier_position = is_there(e) ? e->position : v[NEWS_ID].as.i - 1;
 		read_all(e);
 		if (mk_parse_int(read, 1, v[NEWS_LAST].as.i, &reset) == 0)
 			advance(&e->position, reset);
@@ -333,6 +343,8 @@ static void fulfil(struct talk *t, const struct wish *w)
 	t->is_changed = true;
 	if (w->box != NULL)
 		e->box = mk_strz(w->box);
+	if (w->read >= 0)
+		e->earlier_position = 0;
 	if (w->read == 1) {
 		read_all(e);
 	} else if (w->read == 0 && e->unread == 0) {
@@ -543,6 +555,9 @@ static enum mk_store_status merge_page(struct mk_store *st, struct settling *x, 
 	}
 	const bool is_missing = wished != NULL && !has_entered && !is_there(&wished->is);
 
+	if (s == MK_STORE_OK && wished != NULL && !is_missing && wish->refused != NULL &&
+	    refusal_apply(st, x->account, &wished->is, wish->refused) < 0)
+		s = MK_STORE_RETRY;
 	if (s == MK_STORE_OK && wished != NULL && !is_missing) {
 		fulfil(wished, wish);
 		*x->out = entry_copy(x->kept, wished->is, wished->is.message);
@@ -644,7 +659,11 @@ static enum mk_store_status forget_once(struct mk_store *st, const struct mk_jid
 	for (uint32_t k = 0; s <= MK_STORE_NOTFOUND && k < n; k++) {
 		s = talk_get(&w, v[k].e.with, &t);
 		if (s == MK_STORE_OK && v[k].loses_last && t->is.id == v[k].e.id) {
-			t->is_changed = entry_forget(mk_store_arena(st), account, d, &t->is);
+			const int r = d->reason == MK_DELETE_SENT ? entry_forget_sender(st, account, &t->is)
+				: entry_forget(mk_store_arena(st), account, d, &t->is);
+
+			s = r < 0 ? MK_STORE_RETRY : s;
+			t->is_changed = r > 0;
 			changed += t->is_changed;
 		}
 		if (s == MK_STORE_OK && v[k].needs_recount && is_there(&t->is)) {

@@ -18,7 +18,6 @@
 #include <meerkat/removal.h>
 #include <meerkat/status.h>
 
-#define NS_MARKERS "urn:xmpp:chat-markers:0"
 #define NS_REACTIONS "urn:xmpp:reactions:0"
 #define NS_RETRACT "urn:xmpp:message-retract:1"
 
@@ -506,7 +505,7 @@ static int start(struct mk_inst *i)
 {
 	static const struct mk_removal_handler removal = { .size = sizeof removal, .forget = forget_account };
 	static const struct mk_inbox_svc svc = { .size = sizeof svc, .state = svc_state,
-		.is_muted = svc_is_muted, .total = svc_total, .each = query_each };
+		.is_muted = svc_is_muted, .total = svc_total, .each = query_each, .refused = refusal_note };
 	static const struct mk_room_notices_svc notices = { .size = sizeof notices, .wants = wants_notices };
 	const struct inbox_conf *c = mk_inst_conf(i);
 	int r;

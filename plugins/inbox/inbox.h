@@ -9,6 +9,7 @@
 #define INBOX_H
 
 #include <meerkat/auth.h>
+#include <meerkat/chat.h>
 #include <meerkat/compatibility.h>
 #include <meerkat/copies.h>
 #include <meerkat/plugin.h>
@@ -21,6 +22,7 @@
 #define NS_INBOX        "erlang-solutions.com:xmpp:inbox:0"
 #define NS_CONVERSATION NS_INBOX "#conversation"
 #define NS_HINTS        "urn:xmpp:hints"
+#define NS_MARKERS      MK_NS_CHAT_MARKERS
 #define NS_SID          "urn:xmpp:sid:0"
 #define NS_CORRECT      "urn:xmpp:message-correct:0"
 #define NS_EARLIER      "urn:meerkat:inbox:earlier"    /* correct.c; only in storage */
@@ -43,6 +45,11 @@ static inline const struct mk_jid *batch_account(const struct mk_jid *account, c
 
 /* False if the inbox counts as MongooseIM's does. */
 bool is_exact(const struct mk_inst *i);
+
+static inline bool is_automatic(const struct mk_elem *message)
+{
+	return mk_elem_child(message, "automatic", MK_NS_AUTOMATIC) != NULL;
+}
 
 bool list_has(const struct mk_conf_list *l, const char *word);
 
@@ -117,6 +124,7 @@ struct entry {
 	struct mk_str with, box, message;
 	int64_t unread;
 	int64_t position;              /* she has read up to this id; 0: unknown */
+	int64_t earlier_position;      /* before her last messages have moved it; 0: that is final */
 	int64_t newest;                /* the highest id that was entered; not below `id` */
 	int64_t muted;                 /* muted until this time (ms since 1970); 0: not muted */
 };
@@ -128,6 +136,7 @@ struct wish {
 	int read;                      /* 0, 1; -1: as it is                    */
 	int64_t muted;                 /* until; -1: as it is                   */
 	const char *displayed;         /* she has read the message with this id; or NULL */
+	const char *refused;           /* her message with this id was refused; or NULL */
 	const struct mk_value *delta;  /* a row of inbox_news to enter, or NULL; later rows then stay */
 };
 
@@ -183,13 +192,23 @@ struct doubts {
  * yet, or an error. */
 int recount(struct mk_store *st, const struct mk_jid *account, struct entry *e, const struct doubts *doubts);
 
+/* ---- refused.c: in jobs ------------------------------------------------------------- */
+
+/* mk_inbox_svc.refused */
+int refusal_note(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
+	const struct mk_jid *with, const char *id);
+/* What that does to the conversation. 0, or an error. */
+int refusal_apply(struct mk_store *st, const struct mk_jid *account, struct entry *e, const char *refused);
+
 /* ---- copies.c: in jobs -------------------------------------------------------------- */
 
 extern const struct mk_copy_holder inbox_holder;
 /* Takes the last message, which d covers, out of e. False: e has not changed. */
 bool entry_forget(struct mk_arena *a, const struct mk_jid *account, const struct mk_deletion *d,
 	struct entry *e);
-/* Does that if a delta has given e a message that was purged meanwhile. */
+/* The same for MK_DELETE_SENT, which leaves her own messages: 1 if e has changed, 0, or an error. */
+int entry_forget_sender(struct mk_store *st, const struct mk_jid *account, struct entry *e);
+/* Calls entry_forget if a delta has given e a message that was purged meanwhile. */
 enum mk_store_status entry_check_purged(struct mk_store *st, const struct mk_jid *account, struct entry *e,
 	bool is_replayed);
 /* Applies retention to one inbox. */
@@ -208,6 +227,8 @@ void retract_last(struct mk_arena *a, const struct mk_jid *account, struct entry
 bool is_gone(const struct mk_elem *message);
 /* A text that is equal for messages of the same author. */
 struct mk_str author_of(const struct mk_elem *message);
+/* Whether e's last message is the account's own, and has no part in its count. */
+bool is_last_own(const struct mk_jid *account, const struct entry *e, const struct mk_elem *last);
 /* An address, or the one in an attribute, without its resource. */
 struct mk_str bare_text(struct mk_str address);
 struct mk_str bare_attr(const struct mk_elem *message, const char *name);

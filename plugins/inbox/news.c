@@ -279,8 +279,8 @@ static void message_put(struct note *n, const struct news *w)
 	if (w->id < n->id)
 		n->id = w->id;
 	n->came = w->id;
-	n->unread += !w->is_moderation && !w->is_notice;
-	if (w->is_own || w->has_joined)
+	n->unread += !w->is_moderation && !w->is_notice && !w->is_own;
+	if ((w->is_own && !is_automatic(mk_stanza_elem(w->message))) || w->has_joined)
 		reset(n, n->last);
 	if (old != NULL)
 		n->kept[n->kept_n++] = old;

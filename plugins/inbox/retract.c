@@ -40,6 +40,16 @@ struct mk_str author_of(const struct mk_elem *message)
 	return mk_strz(occupant != NULL ? mk_elem_attr(occupant, "id") : mk_elem_attr(message, "from"));
 }
 
+/* Marking as unread puts the position just before the last message, even her own. */
+bool is_last_own(const struct mk_jid *account, const struct entry *e, const struct mk_elem *last)
+{
+	const char *from = mk_elem_attr(last, "from"), *slash = from != NULL ? strchr(from, '/') : NULL;
+	const struct mk_str author = is_groupchat(last) && slash != NULL ? mk_strz(slash + 1)
+		: bare_attr(last, "from");
+
+	return mk_str_eq(author, mk_jid_bare(account)) && e->position != e->id - 1;
+}
+
 bool retraction_covers(const struct mk_jid *account, const struct mk_elem *retraction, int64_t uid,
 	const struct mk_elem *message, int64_t id)
 {
@@ -80,7 +90,7 @@ void retract_last(struct mk_arena *a, const struct mk_jid *account, struct entry
 
 	if (!retraction_covers(account, message, uid, last, e->id) && !may_cover(&r, last, e->id))
 		return;
-	e->unread -= is_exactly && e->unread != 0;
+	e->unread -= is_exactly && e->unread != 0 && !is_last_own(account, e, last);
 	if (is_exactly || mk_message_archiving(message) == MK_ARCHIVING_FORBIDDEN) {
 		mk_retraction_strip(last, mk_elem_attr(message, "id"), uid);
 		e->message = mk_elem_write(a, last);

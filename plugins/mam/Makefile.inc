@@ -9,7 +9,7 @@ modules_mam_so_SOURCES += plugins/mam/news.c
 modules_mam_so_SOURCES += plugins/mam/copies.c plugins/mam/workarounds.c plugins/mam/workarounds.h
 modules_mam_so_SOURCES += plugins/mam/deletions.c plugins/mam/history.h plugins/mam/history_commands.c \
 	plugins/mam/history_menu.c plugins/mam/retention.c plugins/mam/room_purges.c
-modules_mam_so_SOURCES += plugins/mam/unread.c
+modules_mam_so_SOURCES += plugins/mam/sender.c plugins/mam/unread.c
 modules_mam_so_CPPFLAGS = $(PLUGIN_CPPFLAGS)
 modules_mam_so_CFLAGS = $(PLUGIN_CFLAGS)
 modules_mam_so_LDFLAGS = $(PLUGIN_LINK)

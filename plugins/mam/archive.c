@@ -1254,29 +1254,81 @@ void entry_out(struct mk_store *st, struct owner o, const struct entry *e, struc
 		.message = message };
 }
 
-int svc_range(struct mk_inst *i, struct mk_store *st, const struct mk_jid *owner,
-	const struct mk_archive_range *range, void (*fn)(void *arg, const struct mk_archive_entry *entry),
-	void *arg)
+/* words: as in struct box_range. */
+static int read_range(struct mk_store *st, const struct mk_jid *owner, const struct mk_archive_range *range,
+	const char *words, void (*fn)(void *arg, const struct mk_archive_entry *entry), void *arg)
 {
 	struct box_range r = { .after = range->after != 0 ? range->after : INT64_MIN,
 		.before = range->before != 0 ? range->before : INT64_MAX,
-		.with = range->with != NULL ? mk_jid_bare(range->with) : MK_STR_NONE,
+		.with = range->with != NULL ? mk_jid_bare(range->with) : MK_STR_NONE, .search = words,
 		.limit = range->limit > 1000 ? 1000 : range->limit, .backward = !range->is_forward };
 	struct mk_archive_entry entry;
 	struct box_page page;
 	enum mk_store_status s;
 
-	(void)i;
 	if (r.limit == 0)
 		return 0;
 	s = box_read(st, owner_of(owner), &r, &page);
 	if (s != MK_STORE_OK)
-		return mk_store_code(s);
+		return s == MK_STORE_INVALID && words != NULL ? -MK_EINVAL : mk_store_code(s);
 	for (uint32_t k = 0; k < page.n; k++) {
 		entry_out(st, owner_of(owner), &page.e[range->is_forward ? k : page.n - 1 - k], &entry);
 		fn(arg, &entry);
 	}
 	return (int)page.n;
+}
+
+int svc_range(struct mk_inst *, struct mk_store *st, const struct mk_jid *owner,
+	const struct mk_archive_range *range, void (*fn)(void *arg, const struct mk_archive_entry *entry),
+	void *arg)
+{
+	return read_range(st, owner, range, NULL, fn, arg);
+}
+
+int svc_search(struct mk_inst *i, struct mk_store *st, const struct mk_jid *owner,
+	const struct mk_archive_range *range, const char *text,
+	void (*fn)(void *arg, const struct mk_archive_entry *entry), void *arg)
+{
+	if (!((const struct mam_conf *)mk_inst_conf(i))->search)
+		return -MK_ENOENT;
+	return read_range(st, owner, range, mk_words_to_find(mk_store_arena(st), mk_strz(text)).p, fn, arg);
+}
+
+int svc_get_many(struct mk_inst *, struct mk_store *st, const struct mk_archive_place *places, uint32_t n,
+	struct mk_archive_entry *out)
+{
+	struct mk_arena *a = mk_store_arena(st);
+	struct mk_value (*key)[3] = mk_arena_alloc(a, n * sizeof *key + 1);
+	const struct mk_value **keys = mk_arena_alloc(a, n * sizeof *keys + 1);
+	struct mk_row *rows = mk_arena_alloc(a, n * sizeof *rows + 1);
+	struct entry *e = mk_arena_alloc(a, n * sizeof *e + 1);
+	struct owner account = { 0 };
+	uint32_t m = 0;
+
+	for (uint32_t k = 0; k < n; k++) {
+		if (places[k].owner == NULL)
+			continue;
+		const struct owner o = owner_of(places[k].owner);
+
+		account = owner_is_room(o) ? account : o;
+		key[k][0] = mk_text(o.domain);
+		key[k][1] = mk_text(o.user);
+		key[k][2] = mk_int(places[k].id);
+		keys[m++] = key[k];
+	}
+	enum mk_store_status s = retract_catch_up(st);
+
+	if (s == MK_STORE_OK)
+		s = mk_get_many(st, &archive_box, keys, m, rows);
+	for (uint32_t k = 0; s == MK_STORE_OK && k < n; k++)
+		if (places[k].owner != NULL && (rows++)->v != NULL)
+			row_entry(rows - 1, &e[k]);
+	if (s == MK_STORE_OK)
+		s = box_bodies(st, account, e, n);
+	for (uint32_t k = 0; s == MK_STORE_OK && k < n; k++)
+		if (e[k].id != 0)
+			entry_out(st, owner_of(places[k].owner), &e[k], &out[k]);
+	return mk_store_code(s);
 }
 
 int svc_recent(struct mk_inst *i, struct mk_store *st, const struct mk_jid *owner, int64_t before,

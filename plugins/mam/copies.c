@@ -6,12 +6,13 @@
 #include "moved.h"
 
 /* Those of a page that say something yet: moved to its front; how many. */
-static uint32_t unsaid(struct box_page *page)
+static uint32_t unsaid(struct box_page *page, bool spares_own)
 {
 	uint32_t n = 0;
 
 	for (uint32_t k = 0; k < page->n; k++)
-		if (page->e[k].is_shared || page->e[k].xml.n != 0)
+		if ((page->e[k].is_shared || page->e[k].xml.n != 0) &&
+		    !(spares_own && (page->e[k].flags & BOX_OUT)))
 			page->e[n++] = page->e[k];
 	return n;
 }
@@ -62,7 +63,7 @@ static bool purge_part(void *arg, struct box_page *part)
 
 	p->last = part->e[part->n - 1].id;
 	/* An archive has no holes (XEP-0313 3.2), so messages in its middle lose only their content. */
-	uint32_t n = has_peer ? unsaid(part) : part->n;
+	uint32_t n = has_peer ? unsaid(part, p->d->reason == MK_DELETE_SENT) : part->n;
 	if (n != 0 && !p->d->is_dry_run) {
 		/* A full backend takes no note, but must still delete. */
 		p->is_noted = has_peer || purged_note(p->st, p->owner, p->last) == MK_STORE_OK;
@@ -75,9 +76,8 @@ static bool purge_part(void *arg, struct box_page *part)
 	return true;
 }
 
-static enum mk_store_status purge(struct mk_store *st, const struct mk_deletion *d, uint64_t *n)
+enum mk_store_status purge_box(struct mk_store *st, struct owner o, const struct mk_deletion *d, uint64_t *n)
 {
-	const struct owner o = owner_of(d->owner);
 	const struct box_range r = { .after = INT64_MIN, .before = d->until + (d->until != INT64_MAX),
 		.with = d->peer };
 	struct purging p = { .st = st, .d = d, .owner = o, .is_noted = true, .removed = n };
@@ -98,7 +98,8 @@ static enum mk_store_status purge(struct mk_store *st, const struct mk_deletion 
 
 static int remove_copies(struct mk_inst *, struct mk_store *st, const struct mk_deletion *d, uint64_t *n)
 {
-	return mk_store_failure(d->retraction != NULL ? retract_missed(st, d->retraction) : purge(st, d, n));
+	return mk_store_failure(d->retraction != NULL ? retract_missed(st, d->retraction)
+		: purge_box(st, owner_of(d->owner), d, n));
 }
 
 const struct mk_copy_holder archive_holder = { sizeof archive_holder,

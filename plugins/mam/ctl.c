@@ -369,4 +369,4 @@ COMMAND(purge, "mam purge", "DELETE /archives/{address}/messages", MK_CMD_FOR_DO
 
 const struct mk_command *const mam_commands[] = { &command_info, &command_preferences,
 	&command_messages, &command_room, &command_purge, &command_conversations, &command_owned,
-	&command_delete, &command_deletions, &command_retention, &command_keep, NULL };
+	&command_delete, &command_deletions, &command_retention, &command_keep, &command_purge_sender, NULL };

@@ -63,10 +63,10 @@ int retention_each(struct mk_store *st, const struct mk_jid *owner,
 /* Applies all settings. sweeps_rooms: also to the copies that accounts have of rooms' messages. */
 int retention_apply(struct mk_inst *i, struct mk_store *st, bool sweeps_rooms);
 
-/* ---- history_commands.c, history_menu.c ---- */
+/* ---- history_commands.c, history_menu.c, sender.c ---- */
 
 extern const struct mk_command command_conversations, command_owned, command_delete, command_deletions,
-	command_retention, command_keep;
+	command_retention, command_keep, command_purge_sender;
 int history_menu_start(struct mk_inst *i);
 
 #endif

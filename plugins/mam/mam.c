@@ -567,7 +567,7 @@ static int start(struct mk_inst *i)
 		.wants_no_id = wants_no_id, .prefs = svc_prefs, .load_prefs = svc_load_prefs,
 		.retracts = svc_retracts, .has_quota = svc_has_quota,
 		.configured_retention = svc_configured_retention, .following = svc_following,
-		.keeps_groupchat = svc_keeps_groupchat };
+		.keeps_groupchat = svc_keeps_groupchat, .search = svc_search, .get_many = svc_get_many };
 	struct mam *m = mk_alloc(sizeof *m);
 	int r;
 

@@ -316,6 +316,11 @@ int svc_following(struct mk_inst *i, struct mk_store *st, const struct mk_jid *o
 int svc_range(struct mk_inst *i, struct mk_store *st, const struct mk_jid *owner,
 	const struct mk_archive_range *range, void (*fn)(void *arg, const struct mk_archive_entry *entry),
 	void *arg);
+int svc_search(struct mk_inst *i, struct mk_store *st, const struct mk_jid *owner,
+	const struct mk_archive_range *range, const char *text,
+	void (*fn)(void *arg, const struct mk_archive_entry *entry), void *arg);
+int svc_get_many(struct mk_inst *i, struct mk_store *st, const struct mk_archive_place *places, uint32_t n,
+	struct mk_archive_entry *out);
 int svc_get(struct mk_inst *i, struct mk_store *st, const struct mk_jid *owner, int64_t id,
 	struct mk_archive_entry *out);
 int svc_replace(struct mk_inst *i, struct mk_store *st, const struct mk_jid *owner, int64_t id,
@@ -517,6 +522,8 @@ int unread_spare(struct mk_inst *i, struct mk_store *st, struct owner o, int64_t
 /* ---- copies.c ------------------------------------------------------------------ */
 
 extern const struct mk_copy_holder archive_holder;
+/* In a job: o's part of a purge, or of MK_DELETE_SENT. Adds the number of messages to *n. */
+enum mk_store_status purge_box(struct mk_store *st, struct owner o, const struct mk_deletion *d, uint64_t *n);
 
 /* ---- ctl.c --------------------------------------------------------------------- */
 

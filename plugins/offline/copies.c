@@ -15,7 +15,7 @@ static int is_covered(struct mk_store *st, const struct mk_deletion *d, const st
 	if (mk_deletion_is_of_room(d) && text.n != 0 &&
 	    memmem(text.p, text.n, "groupchat", strlen("groupchat")) == NULL)
 		return 0;
-	if (d->reason == MK_DELETE_PURGED && mk_elem_read(mk_store_arena(st), text, &message) == 0) {
+	if (d->reason != MK_DELETE_EXPIRED && mk_elem_read(mk_store_arena(st), text, &message) == 0) {
 		c.peer = mk_strz(mk_elem_attr(message, "from"));
 		c.is_groupchat = mk_streq(mk_elem_attr(message, "type"), "groupchat");
 		/* A room's own notices tell the user of his membership. */
@@ -85,4 +85,5 @@ static int remove_copies(struct mk_inst *i, struct mk_store *st, const struct mk
 }
 
 const struct mk_copy_holder offline_holder = { sizeof offline_holder,
-	MK_DELETE_EXPIRED | MK_DELETE_PURGED | MK_DELETE_RETRACTED_ABSENT, remove_copies, "offline" };
+	MK_DELETE_EXPIRED | MK_DELETE_PURGED | MK_DELETE_RETRACTED_ABSENT | MK_DELETE_SENT, remove_copies,
+	"offline" };

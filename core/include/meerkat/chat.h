@@ -23,6 +23,9 @@ MK_BEGIN_DECLS
 #define MK_NS_REPLY "urn:xmpp:reply:0"                       /* XEP-0461 */
 #define MK_NS_URL_DATA "http://jabber.org/protocol/url-data" /* XEP-0103 */
 
+/* <automatic/> in a message: a program has sent it in her name, so she has read nothing. */
+#define MK_NS_AUTOMATIC "urn:meerkat:chat:automatic:0"
+
 /*
  * The form of a <message/>, which the caller frees. NULL if it has none, as an error, a receipt or a chat
  * state. Any thread.
@@ -37,6 +40,9 @@ MK_BEGIN_DECLS
  * "id" yet.
  */
 MK_API struct mk_json *mk_chat_json(const struct mk_elem *message, struct mk_str account, int64_t uid);
+
+/* Gives the form of a message the content of an edit's. Its ids, place and time stay. */
+MK_API void mk_chat_apply_edit(struct mk_json *message, const struct mk_json *edit);
 
 /* Whether a file may have this URL: it begins with http:// or https://, and has no white space. */
 MK_API bool mk_chat_is_file_url(const char *url);

@@ -25,17 +25,20 @@ enum mk_deletion_reason {
 	MK_DELETE_RETRACTED_ABSENT = 8,
 	/* All of an account. The core has erased its rows in OWNED tables, and by mk_table.user. */
 	MK_DELETE_ERASED = 16,
+	/* What `peer` has sent to any account in `domain` up to `until`, but not the answers to him. */
+	MK_DELETE_SENT = 32,
 };
 
 struct mk_deletion {
 	uint32_t size, reason;
-	const struct mk_jid *owner;    /* an account or a room; NULL for EXPIRED */
+	const struct mk_jid *owner;    /* an account or a room; NULL for EXPIRED and SENT */
 	struct mk_inst *inst;          /* EXPIRED: any instance of the host type; otherwise NULL */
 	/* PURGED: only messages exchanged with this bare address, or in a room written by it. n 0: all. */
 	struct mk_str peer;
 	int64_t until;                 /* the highest id; INT64_MAX: up to now  */
 	const struct mk_retraction *retraction;
-	bool is_dry_run;               /* PURGED: only count                    */
+	bool is_dry_run;               /* PURGED and SENT: only count           */
+	struct mk_str domain;          /* only for SENT; n 0: all domains       */
 };
 
 struct mk_deleted { uint64_t archived, others; };
@@ -50,6 +53,10 @@ MK_API int mk_copies_delete(struct mk_store *st, const struct mk_deletion *d, st
 /* The purge of a room searches the copies of all accounts. This carries out n such purges with one search.
  * The rooms are of one host type, and none is a dry run or has the `until` INT64_MAX. It reorders them. */
 MK_API int mk_copies_purge_rooms(struct mk_store *st, struct mk_deletion *rooms, size_t n);
+
+/* In a job, after mk_append_flush_all: a deletion with MK_DELETE_SENT, except in archives. Each holder that
+ * runs in any host type is called once. Adds the number of copies to *n. 0 or -MK_EAGAIN. */
+MK_API int mk_copies_delete_sent(struct mk_store *st, const struct mk_deletion *d, uint64_t *n);
 
 /* The `until` for "up to now" of a purge that is carried out later. All nodes go on with higher ids. */
 MK_API int64_t mk_deletion_now(void);

@@ -19,6 +19,7 @@ VALUES = {
     **dict.fromkeys(("jid", "user", "address", "owner", "from"), "{user}"),
     **dict.fromkeys(("to", "contact", "guest", "with", "blocked"), "{other}"),
     "domain": "{domain}", "room": "{room}", "node": "{node}", "id": "{id}", "token": "{token}",
+    "cursor": "{cursor}", "sender": "{user}",
     "url": "{url}", "password": "a long secret {k}", "group": "{group}", "client": "desk", "nick": "nick{k}",
     "name": "n{k}.{domain}", "role": "visitor", "show": "away", "subscription": "both", "option": "title",
     "time": "2020-01-01T00:00:00Z", "element": "<x{k} xmlns='urn:example:{k}'/>",
@@ -88,6 +89,7 @@ SERVICE, PEP, IN_LIGHT = "pubsub.{domain}", "{node_owner}", {"room": "{light}"}
 MAKE_ROOM = Command("muc create", {"owner": "{room_owner}"})
 WRITE = Command("message write", {"text": "word", "type": "chat"})
 SEND = Command("chat send", {"text": "word"})
+RECIPIENT = {"user": "{other}", "with": "{user}"}
 SEND_TO_GROUP = Command("chat send", {"user": "{room_owner}", "with": "{light}", "text": "word"})
 ADD_CONTACT = query(None, "jabber:iq:roster", "<item jid='{other}'/>")  # this also logs the user in
 ENABLE_PUSH = Iq(None, "<enable xmlns='urn:xmpp:push:0' jid='push.{domain}' node='{node}'/>")
@@ -110,7 +112,8 @@ FAMILIES: dict[str, list[Any]] = {
                         "<storage xmlns='storage:bookmarks'><conference jid='{room}'/></storage>"), ...],
     "chat": [SEND, Command("chat edit", {"text": "words"}), SEND, Command("chat delete"),
              Command("chat react", {"reactions": "[]"}), Command("chat set", {"mute": "1"}),
-             Command("chat push", {"service": "push.{domain}"}), ...,
+             Command("chat push", {"service": "push.{domain}"}), SEND, Command("chat history", RECIPIENT),
+             Command("chat report", RECIPIENT | {"reason": "spam"}), Command("chat remove", RECIPIENT), ...,
              *commands("chat block", "chat unblock")],
     "domain": [Command("domain add", {"domain": "a{k}.{domain}", "type": "people"}),
                Command("domain import", {"domains": "b{k}.{domain}", "type": "people"}),
@@ -127,7 +130,8 @@ FAMILIES: dict[str, list[Any]] = {
     "last": [..., Command("last remove-old", {"days": "1"})],
     "login-bans": commands("login-bans add", "login-bans lift", address="{ip}"),
     "mam": [WRITE, Iq(None, "<prefs xmlns='urn:xmpp:mam:2' default='always'><always><jid>{other}</jid>"
-                            "</always><never/></prefs>"), ...],
+                            "</always><never/></prefs>"), Command("mam purge-sender", {"domain": "{domain}"}),
+            WRITE, ...],
     "muc": [ADD_CONTACT, MAKE_ROOM, Command("muc enter"), Command("muc open", {"room": "open{room}"}),
             Command("muc affiliation", {"jid": "{other}", "affiliation": "member"}),
             Command("muc config", {"fields": "roomdesc=a{k}"}),

@@ -9,6 +9,8 @@ class Entry:
     author: str | None
     text: str | None = None
     id: str = ""
+    is_automatic: bool = False
+    is_refused: bool = False
 
 
 @dataclass
@@ -28,7 +30,9 @@ class Oracle:
         place = len(self.entries)
         self.entries.append(entry)
         self.chats.setdefault(chat, Chat()).places.append(place)
-        if entry.author and entry.text is not None:
+        if entry.is_refused:
+            self.purged |= {(user, place) for user in self.chats[chat].positions if user != entry.author}
+        elif entry.author and entry.text is not None and not entry.is_automatic:
             self.mark(chat, entry.author, place)
         return place
 

@@ -4,19 +4,24 @@ import random
 import time
 from typing import Any
 
+from mk.dqlite import eventually
+
 from .chat import App
 from .chat_oracle import Entry, Oracle
 
 WEIGHTS = {"send": 12, "edit": 3, "delete": 5, "react": 2, "mark": 5, "purge": 1, "change_member": 2}
+# Her own messages that leave her unread ones as they are.
+UNREADING = {"send_automatic": 4, "send_refused": 5}
 
 
 class Story:
     """The first person owns both groups. A direct chat's name has the two addresses."""
 
-    def __init__(self, server: Any, seed: int, people: list[App], purges: bool = True) -> None:
+    def __init__(self, server: Any, seed: int, people: list[App], purges: bool = True,
+                 more: dict[str, int] | None = None) -> None:
         self.server, self.random, self.oracle = server, random.Random(seed), Oracle()
         self.people = {person.jid: person for person in people}
-        self.weights = WEIGHTS | {"purge": WEIGHTS["purge"] * purges}
+        self.weights = WEIGHTS | {"purge": WEIGHTS["purge"] * purges} | (more or {})
         self.told: list[str] = []
         self.owner = people[0].jid
         self.groups = ["%s-of-%s@muclight.%s" % (k, people[0].account.user, server.domain) for k in "ab"]
@@ -61,18 +66,37 @@ class Story:
         answer = self.people[user].ok(method, "/chats/" + self.address(chat, user) + path, body)
         for other in set(chat.split()) - {user, *self.groups}:
             self.people[other].entry(self.people[user], answer["client_id"])
-        return self.oracle.add(chat, Entry(user, text, answer["id"]))
+        return self.oracle.add(chat, Entry(user, text, answer["id"], "automatic" in (body or {})))
 
     def _recent(self, places: list[int]) -> int | None:
         return self.random.choice(places[-3:]) if places else None
 
     def _own(self, chat: str, user: str) -> int | None:
         return self._recent([place for place in self.oracle.messages(chat, user)
-                             if self.oracle.entries[place].author == user])
+                             if self.oracle.entries[place].author == user
+                             and not self.oracle.entries[place].is_refused])
 
     def send(self, chat: str, user: str) -> str:
         text = "text %d" % len(self.oracle.entries)
         self._write(chat, user, "POST", "/messages", {"text": text}, text)
+        return text
+
+    def send_automatic(self, chat: str, user: str) -> str:
+        text = "automatic %d" % len(self.oracle.entries)
+        self._write(chat, user, "POST", "/messages", {"text": text, "automatic": True}, text)
+        return text
+
+    def send_refused(self, chat: str, user: str) -> str | None:
+        """The other side blocks her for this message."""
+        if chat in self.groups:
+            return None
+        author, other = self.people[user], self.people[self.address(chat, user)]
+        text = "refused %d" % len(self.oracle.entries)
+        other.ok("PUT", "/blocks/" + user)
+        id_ = author.send(other, text)
+        eventually(lambda: author.history(other)[-1].get("target") == id_)
+        other.ok("DELETE", "/blocks/" + user)
+        self.oracle.add(chat, Entry(user, text, id_, is_refused=True))
         return text
 
     def edit(self, chat: str, user: str) -> str | None:

@@ -46,7 +46,8 @@ da fast-list fast-revoke auth-token-revoke
 do auth-token-request device-password-create
 da device-password-list device-password-revoke http-logins http-logout
 da chat-list chat-unread chat-set chat-history chat-send chat-edit chat-delete chat-react chat-read
-da chat-positions chat-blocks chat-block chat-unblock chat-push
+da chat-positions chat-blocks chat-block chat-unblock chat-push chat-search chat-report
+d chat-remove mam-purge-sender
 da roster-list roster-remove
 d roster-add roster-subscription
 d muc-list muc-info muc-occupants muc-config muc-affiliation muc-kick muc-role muc-create muc-destroy

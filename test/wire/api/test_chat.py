@@ -381,7 +381,7 @@ def test_rights(s, two):
         app = App(s, alice.account, who)
         assert [app("GET", "/chats/%s/messages" % bob.jid)[0], app.post(bob, text="a")[0]] == expected
     commands = [c for c in s.command("commands")["rows"] if c["plugin"] == "chat"]
-    assert len(commands) == 16 and all(c["name"].startswith("chat ") for c in commands)
+    assert len(commands) == 19 and all(c["name"].startswith("chat ") for c in commands)
 
 
 def test_only_administrators_learn_who_exists_in_another_domain(s):

@@ -13,7 +13,7 @@ import mk
 import mk.component
 from mk import inbox, push, sim
 from support.chat import App, Group, changes, listen
-from support.chat_story import Story
+from support.chat_story import UNREADING, Story
 from support.tombstones import retracts
 
 FIRST, LAST = map(int, os.environ.get("MEERKAT_TEST_SEEDS", "1-4").split("-"))
@@ -67,7 +67,7 @@ def shown(person, chat):
 def test_a_story(s, app_server, connect, seed):
     """Reading a list merges its deltas, so the seeds differ in how often that happens."""
     people = [App(s) for _ in range(3)]
-    story = Story(s, seed, people)
+    story = Story(s, seed, people, more=UNREADING)
     watched = people[1]
     with connect(watched.account, server=s) as phone:
         push.enable(phone, node=watched.jid)
@@ -98,6 +98,34 @@ def test_the_message_of_a_removed_account_can_be_read(s):
     s.command("account unregister", jid=alice.jid)
     s.ctl("chat", "read", bob.jid, alice.jid, id_)
     assert shown(bob, alice) == (0, "Goodbye")
+
+
+@pytest.mark.parametrize("is_group", [False, True])
+def test_an_automatic_message_leaves_her_unread_ones_also_when_it_is_deleted(s, is_group):
+    alice, bob = App(s), App(s)
+    group = Group(s, alice, bob) if is_group else None
+    say(bob, group or alice, "Is it sold?")
+    id_ = alice.post(group or bob, text="I am away", automatic=True)[1]["id"]
+    assert (shown(alice, group or bob), shown(bob, group or alice)) == ((1, "I am away"), (1, "I am away"))
+    delete(alice, group or bob, id_)
+    assert shown(alice, group or bob) == (1, "Is it sold?")
+
+
+@pytest.mark.parametrize("count", [1, 40])
+def test_refused_messages_leave_unread_what_she_has_not_marked(s, connect, count):
+    alice, bob = App(s), App(s)
+    first, _, _ = (say(bob, alice, text) for text in "abc")
+    assert shown(alice, bob) == (3, "c")
+    bob.ok("PUT", "/blocks/" + alice.jid)
+    phone = connect(alice.account, server=s)
+    inside = ["<displayed xmlns='urn:xmpp:chat-markers:0' id='%s'/>" % first] + ["<body>no</body>"] * count
+    phone.send("".join("<message type='chat' to='%s' id='r%d'>%s</message>" % (bob.jid, k, xml)
+                       for k, xml in enumerate(inside)))
+    phone.until(lambda e: e.get("id") == "r%d" % count)
+    assert shown(alice, bob) == (2, "no")
+    inbox.change(phone, bob.jid, "<read>true</read>")
+    say(alice, bob, "again")
+    assert shown(alice, bob) == (0, "again")
 
 
 def test_a_group_without_a_message_shows_its_notice(s):

@@ -53,7 +53,8 @@ class Site:
     def __init__(self, servers, descriptors, shared):
         self.servers, self.shared, self.number = servers, shared, next(numbers)
         self.domain, self.args = "d%d.test" % self.number, {c["name"]: c["args"] for c in descriptors}
-        self.accounts, self.clients, self.fields = {}, {}, [dict(id=1, token="-", url="-") for _ in range(N)]
+        self.accounts, self.clients = {}, {}
+        self.fields = [dict(id=1, token="-", url="-", cursor="1") for _ in range(N)]
         servers[0].command("domain add", domain=self.domain, type="people")
         for s in servers[1:]:
             s.command("domain refresh")
@@ -91,7 +92,7 @@ class Site:
         def call():
             answer = self.servers[k % len(self.servers)].request(step.name, **args)
             for row in answer.get("rows", [])[:1]:
-                self.fields[k].update({key: row[key] for key in ("id", "token", "url") if key in row})
+                self.fields[k].update({key: row[key] for key in self.fields[k] if key in row})
             return answer.get("error")
         return call
 

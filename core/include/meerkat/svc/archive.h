@@ -57,6 +57,8 @@ struct mk_archive_range {
 	bool is_forward;               /* the first ones, not the last ones     */
 };
 
+struct mk_archive_place { const struct mk_jid *owner; int64_t id; };
+
 struct mk_archive_svc {
 	uint32_t size;
 
@@ -194,6 +196,15 @@ struct mk_archive_svc {
 		void *arg);
 	/* Any thread: whether an account's archive also gets the messages of rooms. NULL: it may. */
 	bool (*keeps_groupchat)(struct mk_inst *i);
+	/* In a job: range() of the entries that have all words of `text`. -MK_ENOENT: searching is off.
+	 * -MK_EINVAL: the text has no word. May be NULL, like the next. */
+	int (*search)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *owner,
+		const struct mk_archive_range *r, const char *text,
+		void (*fn)(void *arg, const struct mk_archive_entry *entry), void *arg);
+	/* In a job: get() for n entries that were read before, of rooms and of the accounts of one domain.
+	 * out[k] stays as it is if there is no such entry, or its owner is NULL. */
+	int (*get_many)(struct mk_inst *i, struct mk_store *st, const struct mk_archive_place *places,
+		uint32_t n, struct mk_archive_entry *out);
 };
 #define MK_NS_ARCHIVED "urn:meerkat:muc:archived"
 

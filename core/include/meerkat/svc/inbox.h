@@ -42,6 +42,10 @@ struct mk_inbox_svc {
 	 * returns false. before: only those with a lower `latest`; 0: all. 0, -MK_EAGAIN or -MK_EIO. */
 	int (*each)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account, int64_t before,
 		bool only_unread, bool (*fn)(void *arg, const struct mk_inbox_entry *e), void *arg);
+	/* In a job at her home node: `with` has refused her message with this id, so what it has marked as
+	 * read is unread again. Earlier refusals must be in her archive, as errors. May be NULL. */
+	int (*refused)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
+		const struct mk_jid *with, const char *id);
 };
 
 /* Any thread: storage has inboxes, but no plugin keeps those of this account's or room's host

@@ -162,6 +162,7 @@ export default {
 	menu_overview: "Überblick",
 	menu_protection: "Schutz",
 	menu_server: "Server",
+	reported_message: "Gemeldete Nachricht",
 	message_ids: "Nachrichten: {messages}",
 	messages_min: "Nachrichten je Minute",
 	missing_names: "Fehlende Namen: {missing}",

@@ -162,6 +162,7 @@ export default {
 	menu_overview: "Overview",
 	menu_protection: "Protection",
 	menu_server: "Server",
+	reported_message: "Reported message",
 	message_ids: "Messages: {messages}",
 	messages_min: "Messages a minute",
 	missing_names: "Missing names: {missing}",

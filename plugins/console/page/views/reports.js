@@ -8,6 +8,7 @@ import { blockButton, isBlocked, loadBlocked } from "./blocked.js";
 export const forDomains = true, plugin = "blocking";
 
 const reasonOf = (report) => report.reason?.replace("urn:xmpp:reporting:", "");
+const contentOf = (m) => [m?.text, ...(m?.files ?? []).map((file) => file.url)].filter(Boolean).join("\n");
 
 function blockAction(ctx, blocked, ownDomain, report) {
 	const domain = report.about.split("/")[0].split("@").pop();
@@ -25,7 +26,8 @@ export const draw = (ctx) => forDomain(ctx, t("page_reports"), async (domain, pa
 		[t("reported_address"), (r) => r.about.endsWith("@" + domain) ? link("people", r.about) : r.about, "wide"],
 		[t("reporter"), (r) => link("people", r.reporter), "wide"], [t("time"), (r) => when(r.time)],
 		[t("reason"), reasonOf],
-		[t("text"), (r) => [mark("lines", r.text), r.messages && note(t("message_ids", r))], "wide"],
+		[t("text"), (r) => [mark("lines", r.text), r.messages && !r.message && note(t("message_ids", r))], "wide"],
+		[t("reported_message"), (r) => mark("lines", contentOf(r.message)), "wide"],
 		["", (r) => blockAction(ctx, blocked, domain, r), "act"]],
 	(after) => get(path + "/reports", { about, after, limit: PAGE }), t("no_reports")))];
 });

@@ -71,6 +71,10 @@ FIRST = f"""
     chat edit {ANN} {BOB} {{id}} words
     chat send {ANN} {BOB} word
     chat delete {ANN} {BOB} {{id}}
+    chat send {ANN} {BOB} word
+    chat history {BOB} {ANN} --limit 1
+    chat report {BOB} {ANN} {{cursor}} spam
+    chat remove {BOB} {ANN} {{cursor}}
     chat set {ANN} {BOB} --mute 1
     admin code
     admin code-remove
@@ -100,6 +104,7 @@ LAST = f"""
     account confirm
     domain confirm {DOMAIN} --leavers
     offline expire {DOMAIN} --days 0
+    mam purge-sender {BOB}
     mam purge
     mam delete {BOB}
     pubsub delete {NEWS.at} news
@@ -165,7 +170,7 @@ class Commands:
             assert is_allowed, done.stderr or done.stdout
         elif done.stdout.startswith("[") and len(done.stdout) < 10000:
             for row in json.loads(done.stdout):
-                self.fields.update({key: row[key] for key in ("id", "name", "token") if key in row})
+                self.fields.update({key: row[key] for key in {"id", "name", "token", "cursor"} & set(row)})
 
     def run(self, lines: str) -> None:
         for line in map(str.strip, lines.strip().splitlines()):
