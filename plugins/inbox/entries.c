@@ -296,6 +296,13 @@ static void enter_message(const struct work *w, struct talk *t, const struct mk_
 	}
 }
 
+/* Whether she has deleted the conversation, and with it the message that a correction names. */
+static bool was_purged(const struct work *w, const struct entry *e)
+{
+	return counts_exactly(w->account) &&
+	       mk_tombstone_is_purged(w->st, w->account, bare_text(e->with), 1) > 0;
+}
+
 static void enter(struct work *w, struct talk *t, const struct mk_value *v)
 {
 	const int64_t flags = v[NEWS_FLAGS].as.i;
@@ -307,7 +314,7 @@ static void enter(struct work *w, struct talk *t, const struct mk_value *v)
 		return;
 	t->is_changed = true;
 	t->has_replays |= (flags & NEWS_IS_AGAIN) != 0;
-	if (flags & NEWS_IS_CORRECTION && !is_there(e)) {
+	if (flags & NEWS_IS_CORRECTION && !is_there(e) && !was_purged(w, e)) {
 		/* Clients show it as a new message. The user's own has NEWS_IS_RESET. */
 		e->unread = 1;
 	} else if (flags & NEWS_IS_MODERATION) {

@@ -128,6 +128,18 @@ def test_refused_messages_leave_unread_what_she_has_not_marked(s, connect, count
     assert shown(alice, bob) == (0, "again")
 
 
+def test_an_edit_does_not_bring_back_a_purged_chat(s):
+    alice, bob = App(s), App(s)
+    id_ = say(alice, bob, "old")
+    assert shown(bob, alice) == (1, "old")
+    s.ctl("mam", "purge", bob.jid, "0", "--with", alice.jid)
+    alice.ok("PUT", "/chats/%s/messages/%s" % (bob.jid, id_), {"text": "edited"})
+    time.sleep(1)
+    assert bob.chats() == {}
+    say(alice, bob, "new")
+    assert shown(bob, alice) == (1, "new")
+
+
 def test_a_group_without_a_message_shows_its_notice(s):
     alice, bob = App(s), App(s)
     group = Group(s, alice, bob)
