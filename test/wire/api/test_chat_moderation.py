@@ -10,6 +10,7 @@ import mk
 from mk import child
 from mk.api import Api, basic
 from support.chat import ROOT, App, Group, changes, listen
+from support.event_stream import Stream
 
 pytestmark = pytest.mark.simulated(only=True)
 SETTINGS = {"mam": {"search": True}, "muc-light": {"message_rate": 0}, "chat": {"rate": 0}}
@@ -154,6 +155,14 @@ def test_the_backend_deletes_a_message_of_a_direct_chat(s, connect, author):
     if author != "blocked":
         told = phone.until(lambda e: child(e, "retract") is not None)
         assert (told.get("from"), child(told, "retract").get("id")) == (bob.jid, message["id"])
+
+
+def test_her_event_stream_has_the_deletion_as_her_history_has_it(s):
+    alice, bob = App(s), App(s)
+    message = alice.entry(bob, bob.send(alice, "insult"))
+    with contextlib.closing(Stream(alice).ready()) as stream:
+        backend(s, "DELETE", received(alice, bob, message))
+        assert stream.until("entry", kind="delete")[-1][1] == alice.history(bob)[-1]
 
 
 def test_a_deletion_finds_a_message_whatever_its_id_is(s, connect):

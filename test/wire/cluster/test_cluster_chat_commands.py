@@ -51,6 +51,33 @@ def test_any_node_serves_any_account():
         assert alice.texts(bob)[-3:] == ["draft", "before the loss", "end"]
 
 
+def test_any_node_searches_reports_and_removes():
+    with contextlib.closing(Nodes(2, changes(mam={"search": True}))) as nodes:
+        a, b = map(listen, nodes)
+        nodes.start().agree()
+        alice, bob = App(a, account_at(a, "a")), App(a, account_at(a, "b"))
+        names = ("g%d" % k for k in range(100))
+        group = Group(a, alice, bob, name=next(
+            name for name in names if where(a, "%s@muclight.%s" % (name, a.domain)) == "b"))
+
+        def found():
+            return [m["text"] for m in alice.ok("GET", "/search?text=pills")["items"]]
+
+        for hers, his, text in (group, group, "pills 1"), (bob, alice, "pills 2"), (bob, alice, "pills 3"):
+            cursor = alice.entry(hers, bob.send(his, text))["cursor"]
+            alice.ok("POST", "/chats/%s/reports" % hers.jid, {"cursor": cursor, "reason": "spam"})
+        assert found() == ["pills 3", "pills 2", "pills 1"]
+        for server in a, b:
+            rows = server.command("blocking reports", domain=a.domain)["rows"]
+            assert [row["message"]["text"] for row in rows] == found()
+        b.ctl("chat", "remove", alice.jid, bob.jid, cursor)
+        assert (alice.texts(bob), bob.texts(alice)) == (["pills 2", None], ["pills 2", None])
+        bob.send(group, "pills 4")
+        a.ctl("mam", "purge-sender", bob.jid)
+        assert (found(), alice.texts(group), list(alice.chats())) == ([], [], [group.jid])
+        assert alice.ok("GET", "/unread")["messages"] == 0
+
+
 def test_a_group_and_a_person_in_another_region():
     with Regions(2, changes(), prepare=listen) as regions:
         eu, us = regions["eu"], regions["us"]
