@@ -4,7 +4,7 @@
  * In the command's job, on her home node. Its author may be gone, blocked, or on another server, so no stanza
  * is routed in his name. The copies are found by the message's place, which unlike its id is unique.
  */
-#include "chat.h"
+#include "events.h"
 
 #include <meerkat/address_state.h>
 #include <meerkat/copies.h>
@@ -19,7 +19,6 @@
 struct removal {
 	struct mk_cmd_deferred *command;
 	struct mk_stanza *notice; /* open */
-	bool has_author;          /* an account whose side is deleted too */
 };
 
 static int delete_copies(struct mk_store *st, const struct mk_jid *owner, const struct mk_stanza *notice,
@@ -68,6 +67,7 @@ static void append_notice(struct mk_stanza *notice, const struct mk_jid *owner, 
 
 	if (svc != NULL)
 		svc->append(archive, NULL, owner, &entry);
+	watchers_tell_entry(owner, &entry);
 }
 
 /* At her home. Apps that have the message get an ordinary deletion. */
@@ -76,9 +76,8 @@ static void tell_apps(struct mk_inst *, struct mk_entity *e, const struct mk_jid
 	struct removal *x = removal;
 	struct mk_elem *id;
 
+	mk_stanza_set_uid(x->notice, mk_uid());
 	append_notice(x->notice, user, mk_stanza_from(x->notice));
-	if (x->has_author)
-		append_notice(x->notice, mk_stanza_from(x->notice), user);
 	id = mk_elem_add(mk_stanza_root(x->notice), "stanza-id", "urn:xmpp:sid:0");
 	mk_elem_set(id, "by", mk_jid_full(user));
 	mk_elem_set_int(id, "id", mk_stanza_uid(x->notice));
@@ -88,6 +87,15 @@ static void tell_apps(struct mk_inst *, struct mk_entity *e, const struct mk_jid
 			mk_session_send(s, x->notice);
 	}
 	finish(x, success());
+}
+
+/* On his worker of this node, which need not be his home. */
+static void tell_author(struct mk_inst *i, struct mk_entity *, const struct mk_jid *author, void *removal)
+{
+	struct removal *x = removal;
+
+	append_notice(x->notice, author, mk_stanza_to(x->notice));
+	mk_entity_post(i, mk_stanza_to(x->notice), tell_apps, x, drop);
 }
 
 static struct mk_stanza *notice_of(const struct mk_jid *author, const struct mk_jid *user, const char *target)
@@ -109,7 +117,10 @@ static int has_own_side(struct mk_cmd *c, struct mk_store *st, const struct mk_j
 	if (mk_domain_type(author) == NULL || mk_region_is_remote(author) ||
 		(domain != NULL && !mk_str_eq(mk_jid_domain(domain), mk_jid_domain(author))))
 		return 0;
-	return mk_address_has_owner(st, author);
+	const int r = mk_address_has_owner(st, author);
+
+	/* His node may not have written the message yet. */
+	return r > 0 && mk_append_flush_all(author) != MK_STORE_OK ? -MK_EAGAIN : r;
 }
 
 /* Her side comes last, because a repeat looks for the message there. */
@@ -127,8 +138,8 @@ static int remove_message(struct mk_inst *i, struct mk_cmd *c, struct mk_store *
 	}
 	struct removal *x = mk_alloc(sizeof *x);
 
-	*x = (struct removal){ mk_cmd_defer(c), notice, has_author > 0 };
-	mk_entity_post(i, user, tell_apps, x, drop);
+	*x = (struct removal){ mk_cmd_defer(c), notice };
+	mk_entity_post(i, has_author > 0 ? author : user, has_author > 0 ? tell_author : tell_apps, x, drop);
 	return 0;
 }
 
