@@ -67,17 +67,12 @@ bool mk_settle_hurry(struct mk_session *s, bool or_unacknowledged)
 
 	if (st == NULL || (st->flags & MK_ST_PEER_CLOSED) || !mk_session_has_unread_input(s))
 		return false;
-	const bool has_stanza_rate = st->pace != NULL && st->pace->stanzas.rate != 0;
-	const bool has_byte_rate = st->conn->watch.fd >= 0 && st->acceptor != NULL &&
-		mk_acceptor_rates(st->acceptor).byte_rate != 0;
-
 	/* The end of a connection can also wait behind its unread input. */
-	if (!(or_unacknowledged && !mk_session_has_acks(s) && (has_stanza_rate || has_byte_rate)) &&
-	    !has_hung_up(st))
+	if (!(or_unacknowledged && !mk_session_has_acks(s)) && !has_hung_up(st))
 		return false;
-	if (has_stanza_rate)
+	if (st->pace != NULL && st->pace->stanzas.rate != 0)
 		mk_shaper_init(&st->pace->stanzas, ANY_RATE, 0);
-	if (has_byte_rate)
+	if (st->conn->watch.fd >= 0 && st->acceptor != NULL && mk_acceptor_rates(st->acceptor).byte_rate != 0)
 		mk_conn_limit(st->conn, 0, 0);
 	return true;
 }

@@ -1,6 +1,8 @@
 """What a script has sent before it left is handled, also if the server's rates hold it back at a restart."""
 
 import contextlib
+import os
+import signal
 from typing import Any
 
 import pytest
@@ -45,6 +47,27 @@ def test_all_messages_arrive(make_server: Any, connect: Any, limits: Any, asks: 
     else:
         server.ctl("upgrade")
     assert bodies(reader, len(TEXTS) - 6) == TEXTS[6:]
+
+
+@pytest.mark.real_time("the server must be slower than the script")
+def test_a_stop_reads_on_if_the_end_waits_behind_full_buffers(make_server: Any) -> None:
+    server = make_server()
+    reader, count = server.account(), 0
+    stanza = ("<message type='chat' to='%s'><body>%s</body></message>" % (reader.jid, "x" * 1000)).encode()
+    with Client(server, server.account()) as script:
+        script.login("script")
+        os.kill(server.pid, signal.SIGSTOP)
+        script.sock.settimeout(0.2)
+        with contextlib.suppress(TimeoutError):
+            while True:
+                script.send(stanza)
+                count += 1
+        script.kill()
+    os.kill(server.pid, signal.SIGTERM)
+    os.kill(server.pid, signal.SIGCONT)
+    server.process.wait(60)
+    server.restart()
+    assert server.command("offline count", user=reader.jid)["rows"][0]["messages"] == count
 
 
 def test_a_drain_waits_for_them(connect: Any) -> None:
