@@ -353,7 +353,7 @@ struct mk_str http_req_render_head(struct mk_http_req *r, int64_t length)
 	const char *body = "";
 	char date[32];
 
-	if (r->status == 503 && strstr(mk_buf_z(&r->out), "Retry-After:") == NULL)
+	if ((r->status == 429 || r->status == 503) && strstr(mk_buf_z(&r->out), "Retry-After:") == NULL)
 		set_field(r, "Retry-After", "5");
 	http_date(date, mk_wall_ms());
 	if (!is_bodiless(r))

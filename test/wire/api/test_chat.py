@@ -263,7 +263,9 @@ def test_each_account_has_a_rate(site):
     s = site(chat={"rate": 3})
     alice, bob = App(s), App(s)
     assert [alice.post(bob, text="a")[0] for _ in range(4)] == [200, 200, 200, 429]
-    assert alice("PUT", "/blocks/" + bob.jid)[0] == 429
+    with Api(s.http, alice.who) as api:
+        refusal = api.ask("PUT", "/api/v1/accounts/%s/blocks/%s" % (alice.jid, bob.jid))
+    assert (refusal.status, refusal.get("retry-after")) == (429, "5")
     assert len(alice.history(bob)) == 3 and bob.post(alice, text="b")[0] == 200
 
 
