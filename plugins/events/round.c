@@ -9,7 +9,7 @@
 
 #include <meerkat/svc/events.h>
 
-#define SHARE_FIRST 8
+#define SHARE_FIRST 2
 #define SHARE_MAX (1 << 24)
 #define GROWTH_MAX 16 /* of the share, from one round to the next */
 #define GOAL_USEC 400000

@@ -73,6 +73,14 @@ def test_one_users_burst_delays_no_other(s, hook, connect, busy_domain, quiet_do
     assert time.monotonic() - began < 45           # the receiver needs 30 s
 
 
+def test_a_very_slow_receiver_gets_only_two_events_of_a_burst_first(s, hook, connect):
+    busy, quiet = (connect(s.account(), server=s) for _ in range(2))
+    hook.delay = 1
+    flood([busy], 30)
+    hook.wait(lambda got: got)
+    assert delay(hook, quiet) < 4
+
+
 def test_a_round_of_many_users_goes_on_in_the_next_turn(s, hook, connect):
     quiet, *busy = (connect(s.account(), server=s) for _ in range(21))
     hook.status = 503
