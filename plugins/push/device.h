@@ -64,7 +64,7 @@ int device_disable_token(struct mk_store *st, const struct mk_jid *user, struct 
 extern const struct mk_table token_table;
 /* From start(). */
 int tokens_start(struct mk_inst *i);
-/* The option device_id of an <enable/>; n 0: it has none. Any thread. */
+/* The option device_id of an <enable/>, or a browser's endpoint; n 0: it has neither. Any thread. */
 struct mk_str token_of(const struct mk_elem *enable);
 /* Notes that the user has tokens[0], and forgets all that are not among the n. */
 int tokens_note(struct mk_store *st, const struct mk_jid *user, const struct mk_str *tokens, uint32_t n);

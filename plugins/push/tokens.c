@@ -39,7 +39,11 @@ struct mk_str token_of(const struct mk_elem *enable)
 {
 	const struct mk_elem *options = mk_form_find(enable, NS_OPTIONS);
 
-	return options != NULL ? mk_form_value(options, "device_id", 0) : MK_STR_NONE;
+	if (options == NULL)
+		return MK_STR_NONE;
+	const struct mk_str id = mk_form_value(options, "device_id", 0);
+
+	return id.n != 0 ? id : mk_form_value(options, "endpoint", 0);
 }
 
 /* Above 0. */

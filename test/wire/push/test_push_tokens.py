@@ -57,6 +57,14 @@ def test_only_that_token_of_that_domain_is_taken(s: Any) -> None:
         {"tablet"}, {"phone"}, {"phone"}, {"phone", "tablet"}]
 
 
+def test_the_endpoint_of_a_browser_is_taken(s: Any) -> None:
+    alice, bob = App(s), App(s)
+    for app in alice, bob:
+        app.ok("POST", "/push", {"service": push.SERVICE, "node": "browser",
+                                 "options": {"endpoint": "https://push.example/1"}})
+    assert (nodes(alice), nodes(bob)) == (set(), {"browser"})
+
+
 def test_a_token_that_was_replaced_takes_nothing_along(s: Any) -> None:
     alice, bob = App(s), App(s)
     register(alice, "phone", "one")
