@@ -107,7 +107,8 @@ static int run_write(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 static const struct mk_arg args[] = {
 	{ "to", MK_ARG_JID | MK_ARG_ANYBODY, false, "the recipient" },
 	{ "text", MK_ARG_TEXT | MK_ARG_PRIVATE, false, "the text" },
-	{ "from", MK_ARG_JID, true, "an address of this server (the recipient's domain)" },
+	{ "from", MK_ARG_JID, true, "an address of this server (the recipient's domain); "
+		"a domain's administrator has to give it" },
 	{ "subject", MK_ARG_TEXT | MK_ARG_PRIVATE, true, "its subject" },
 	{ "type", MK_ARG_TEXT, true, "chat, normal or headline; a headline is not stored (chat)" },
 	{ "id", MK_ARG_TEXT, true, "its id" },
