@@ -95,6 +95,22 @@ def test_a_block_holds_on_all_her_devices_until_it_ends(js):
         ["two"], []]
 
 
+@both
+@pytest.mark.parametrize("client", ["bob", "tablet"], ids=["live", "listed"])
+def test_a_report_names_its_message_and_blocks_nobody(js, server, type_, client):
+    alice, bob = js.pair(type_)
+    js("await a.send('harmless'); await a.send('insult');\n until(() => b.unread === 2)")
+    if client == "tablet":
+        js("bob.disconnect()")
+    js.add("tablet", bob)
+    js(f"const [chat] = {client}.chats;\n chat.report(chat.last, {{ reason: 'abuse', text: '<why>' }})")
+    row, = [row for row in server.ctl_json("blocking", "reports", server.domain)
+            if row["reporter"] == bob.jid]
+    assert (row["about"], row["reason"], row["text"], row["message"]["text"]) == (
+        alice.jid, "urn:xmpp:reporting:abuse", "<why>", "insult")
+    assert server.ctl_json("chat", "blocks", bob.jid) == []
+
+
 def test_a_push_token_goes_to_its_last_user_unless_it_is_shared(js, server):
     accounts = [js.add(name) for name in ("alice", "bob", "carol")]
 
