@@ -6,6 +6,9 @@
  */
 #include "cluster/adapter/replicas.h"
 
+#include <meerkat/array.h>
+
+#include "route/nodes.h"
 #include "session/parcel.h"
 #include "session/session.h"
 #include "base/ban.h"
@@ -19,21 +22,38 @@ static _Thread_local struct {
 	bool is_stopping;
 } here;
 
-/* Replayed and rerouted messages go first, by id. The others have come in their order. */
+/*
+ * Replayed and rerouted messages go first, by id. The others have come in their order. A plugin's message has
+ * no id, and may be rerouted too, so it stays right behind all that came before it.
+ */
 static void put_in_order(struct mk_entity *e)
 {
+	struct follower {
+		struct mk_list *node, *behind;
+	} *followers = NULL;
+	struct mk_parcel *newest = NULL;
 	struct mk_list others, *other;
+	size_t count = 0;
 
 	mk_list_init(&others);
 	MK_LIST_EACH(n, e->queue) {
-		const struct mk_stanza *s = MK_CONTAINER(n, struct mk_parcel, task.node)->stanza;
+		struct mk_parcel *p = MK_CONTAINER(n, struct mk_parcel, task.node);
 
-		if (s == NULL || !(s->flags & MK_STANZA_REPLAYED)) {
-			mk_list_remove(n);
-			mk_list_push(&others, n);
+		if (p->stanza != NULL && (p->stanza->flags & MK_STANZA_REPLAYED)) {
+			if (newest == NULL || mk_stanza_uid(p->stanza) >= mk_stanza_uid(newest->stanza))
+				newest = p;
+			continue;
 		}
+		mk_list_remove(n);
+		if (p->kind == &mk_messages && newest != NULL && mk_list_empty(&others))
+			MK_PUSH(followers, count) = (struct follower){ n, &newest->task.node };
+		else
+			mk_list_push(&others, n);
 	}
 	mk_entity_sort(e);
+	while (count-- > 0)
+		mk_list_push(followers[count].behind->next, followers[count].node);
+	mk_free(followers);
 	while ((other = mk_list_pop(&others)) != NULL)
 		mk_list_push(e->queue, other);
 }
