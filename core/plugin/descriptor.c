@@ -50,7 +50,7 @@ static const struct {
 	{ "groups", LAYOUT(mk_groups_svc, has_given) },
 	{ "inbox", LAYOUT(mk_inbox_svc, each) },
 	{ "offline", LAYOUT(mk_offline_svc, is_delivering) },
-	{ "portable", LAYOUT(mk_portable_svc, discard) },
+	{ "portable", LAYOUT(mk_portable_svc, tables) },
 	{ "pubsub", LAYOUT(mk_pubsub_svc, old_node_type) },
 	{ "room-members", LAYOUT(mk_room_members_svc, set_missing_owner) },
 	{ "room-readers", LAYOUT(mk_room_readers_svc, name) },

@@ -11,6 +11,7 @@
 
 #include <meerkat/cursor.h>
 #include <meerkat/export.h>
+#include <meerkat/import.h>
 #include <meerkat/jid.h>
 #include <meerkat/table_home.h>
 #include <meerkat/update.h>
@@ -105,6 +106,16 @@ static void export_named(struct work *w, const struct mk_table_info *t)
 		if ((w->result = w->fn(w->arg, t->table, row)) != 0)
 			return;
 	w->result = walked(&c);
+}
+
+const struct mk_table *mk_table_by_name(const char *name, bool *is_ordered_out)
+{
+	const struct mk_table_info *found = mk_table_named(name);
+
+	if (found == NULL)
+		return NULL;
+	*is_ordered_out = (found->backend->caps & MK_CAP_KEY_ORDER) != 0;
+	return found->table;
 }
 
 static int compare_texts(const void *a, const void *b) { return strcmp(a, b); }

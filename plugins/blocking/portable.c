@@ -186,7 +186,8 @@ int portable_start(struct mk_inst *i)
 	static const struct mk_portable_takes takes[] = { { "query", NS_PRIVACY, 0 },
 		{ "blocklist", NS_BLOCKING, 0 }, { 0 } };
 	static const struct mk_portable_svc svc = { .size = sizeof svc, .what = "block and privacy lists",
-		.takes = takes, .write = write, .read = read, .remove = remove_items };
+		.takes = takes, .write = write, .read = read, .remove = remove_items,
+		.tables = "privacy_lists" };
 
 	return mk_service_offer(i, "portable", 1, &svc);
 }

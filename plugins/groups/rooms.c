@@ -498,7 +498,8 @@ int rooms_start(struct mk_inst *i)
 	static const struct mk_portable_takes takes[] = { { "given", MK_NS_PORTABLE_GROUPS, 0 }, { 0 } };
 	static const struct mk_portable_svc records = { .size = sizeof records, .takes = takes,
 		.what = "records of groups' rooms", .write = export_records, .read = import_record,
-		.why_kept = "they end when the user leaves the group" };
+		.why_kept = "they end when the user leaves the group",
+		.tables = "group_given" };
 	static const struct mk_room_data_svc data = { sizeof data, on_room_gone };
 	static const struct mk_room_description_svc description = { sizeof description, on_room_described };
 	int r = mk_service_offer(i, "room-data", 1, &data);

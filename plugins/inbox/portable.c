@@ -171,7 +171,8 @@ int portable_start(struct mk_inst *i)
 {
 	static const struct mk_portable_takes takes[] = { { "inbox", NS_INBOX, 1 }, { 0 } };
 	static const struct mk_portable_svc svc = { .size = sizeof svc, .what = "conversations of inboxes",
-		.takes = takes, .write = write, .read = read, .remove = remove_entries };
+		.takes = takes, .write = write, .read = read, .remove = remove_entries,
+		.tables = "inbox_entry inbox_news" };
 
 	return mk_service_offer(i, "portable", 1, &svc);
 }

@@ -388,7 +388,8 @@ static int portable_remove(struct mk_inst *, struct mk_store *st, const struct m
 
 static const struct mk_portable_takes takes[] = { { "query", NS, 0 }, { 0 } };
 static const struct mk_portable_svc portable = { .size = sizeof portable, .what = "last activity",
-	.takes = takes, .write = portable_write, .read = portable_read, .remove = portable_remove };
+	.takes = takes, .write = portable_write, .read = portable_read, .remove = portable_remove,
+	.tables = "last" };
 
 static int start(struct mk_inst *i)
 {

@@ -452,10 +452,12 @@ int portable_start(struct mk_inst *i)
 	static const struct mk_portable_svc of_archive = { .size = sizeof of_archive,
 		.what = "archived messages", .takes = archive, .write = write, .read = read,
 		.of_rooms = true, .write_room = write, .compare = compare, .add_senders = add_senders,
-		.why_kept = "archives expire at the source" };
+		.why_kept = "archives expire at the source",
+		.tables = "archive_purged history_deletion" };
 	static const struct mk_portable_svc of_prefs = { .size = sizeof of_prefs,
 		.what = "archive preferences", .takes = prefs, .write = put_prefs, .read = import_prefs,
-		.remove = remove_prefs };
+		.remove = remove_prefs,
+		.tables = "archive_prefs" };
 	int r = mk_service_offer(i, "portable", 1, &of_prefs);
 
 	if (r >= 0)

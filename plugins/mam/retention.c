@@ -234,4 +234,5 @@ const struct mk_portable_svc retention_portable = {
 	.why_kept = "only 'mam retention-set' changes a retention here",
 	.of_rooms = true,
 	.write_room = export_all,
+	.tables = "history_retention",
 };

@@ -88,7 +88,8 @@ int portable_start(struct mk_inst *i)
 		.write = write,
 		.write_room = write,
 		.remove = remove_markers,
-		.discard = discard };
+		.discard = discard,
+		.tables = "marker:user" };
 
 	return mk_service_offer(i, "portable", 1, &part);
 }

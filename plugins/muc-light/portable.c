@@ -247,11 +247,13 @@ int portable_start(struct mk_inst *i)
 	static const struct mk_portable_svc svc = { .size = sizeof svc,
 		.what = "settings and people of rooms", .takes = takes, .find = find, .make = make,
 		.write_room = write_room, .remove = remove_gone, .each_address = rooms_each,
-		.discard = discard };
+		.discard = discard,
+		.tables = "muc_light_room muc_light_occupant" };
 	static const struct mk_portable_takes blocked[] = { { "query", NS_BLOCKING, 1 }, { 0 } };
 	static const struct mk_portable_svc of_blocked = { .size = sizeof of_blocked,
 		.what = "blocks of MUC Light", .takes = blocked, .write = write_blocked,
-		.read = read_blocked, .remove = remove_blocked };
+		.read = read_blocked, .remove = remove_blocked,
+		.tables = "muc_light_blocked:address" };
 	int err = mk_service_offer(i, "portable", 1, &svc);
 
 	return err < 0 ? err : mk_service_offer(i, "portable", 1, &of_blocked);

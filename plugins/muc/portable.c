@@ -627,11 +627,13 @@ int portable_start(struct mk_inst *i)
 	static const struct mk_portable_svc svc = { .size = sizeof svc,
 		.what = "settings and people of rooms", .takes = takes, .find = find, .make = make,
 		.write_room = write_room, .remove = remove_gone, .each_address = export_addresses,
-		.discard = discard_room };
+		.discard = discard_room,
+		.tables = "muc_room muc_affiliation muc_vcard" };
 	static const struct mk_portable_takes nicks[] = { { "nickname", MK_NS_PORTABLE_SERVICE, 0 }, { 0 } };
 	static const struct mk_portable_svc of_account = { .size = sizeof of_account,
 		.what = "registered nicknames", .takes = nicks, .write = write_nick, .read = read_nick,
-		.remove = remove_nick };
+		.remove = remove_nick,
+		.tables = "muc_nick:user" };
 	static const struct mk_portable_svc of_service = { .size = sizeof of_service,
 		.what = "registered nicknames", .takes = nicks, .read = read_nick, .of_services = true,
 		.write_room = nicks_export, .remove = remove_nick };

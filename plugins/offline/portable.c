@@ -250,7 +250,8 @@ int portable_start(struct mk_inst *i)
 {
 	static const struct mk_portable_takes takes[] = { { "offline-messages", NS_PIE, 1 }, { 0 } };
 	static const struct mk_portable_svc svc = { .size = sizeof svc, .what = "waiting messages",
-		.takes = takes, .write = write, .read = read, .remove = remove_messages };
+		.takes = takes, .write = write, .read = read, .remove = remove_messages,
+		.tables = "offline_message archive_waiting archive_cursor" };
 
 	return mk_service_offer(i, "portable", 1, &svc);
 }

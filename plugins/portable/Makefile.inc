@@ -12,7 +12,7 @@ modules_portable_so_SOURCES = $(portable_handle) plugins/portable/baseline.c \
 	plugins/portable/portable.h plugins/portable/source.c plugins/portable/suspension.c \
 	plugins/portable/tally.c
 modules_portable_so_SOURCES += plugins/portable/limits.c plugins/portable/tenants.c
-modules_portable_so_SOURCES += plugins/portable/marks.c plugins/portable/check.c
+modules_portable_so_SOURCES += plugins/portable/marks.c plugins/portable/check.c plugins/portable/local.c
 modules_portable_so_SOURCES += plugins/portable/aside.c plugins/portable/aside.h \
 	plugins/portable/aside_commands.c plugins/portable/aside_move.c plugins/portable/closing.c \
 	plugins/portable/holder.c

@@ -207,6 +207,34 @@ int baseline_each_row(struct mk_store *st, const struct mk_jid *domain, baseline
 	return mk_store_code(c.status);
 }
 
+int baseline_each_of(struct mk_store *st, const struct baseline_key *keys, uint32_t n,
+	void (*fn)(uint32_t at, const struct baseline *b, void *arg), void *arg)
+{
+	MK_SCRATCH(st);
+	struct mk_arena *a = mk_store_arena(st);
+	const struct mk_value **wanted = mk_arena_alloc(a, (n + 1) * sizeof *wanted);
+	struct mk_row *rows = mk_arena_alloc(a, (n + 1) * sizeof *rows);
+
+	for (uint32_t k = 0; k < n; k++) {
+		struct mk_value *key = mk_arena_alloc(a, ITEMS * sizeof *key);
+
+		key_make(key, keys[k]);
+		wanted[k] = key;
+	}
+	if (mk_get_many(st, &baseline_table, wanted, n, rows) > MK_STORE_NOTFOUND)
+		return -MK_EAGAIN;
+	for (uint32_t k = 0; k < n; k++) {
+		struct baseline b;
+
+		if (rows[k].v == NULL)
+			continue;
+		row_read(rows[k].v, &b);
+		fn(k, &b, arg);
+		baseline_fini(&b);
+	}
+	return 0;
+}
+
 /* from: NULL for accounts and rooms. */
 struct visit { const struct source *from; int (*fn)(const struct mk_jid *user, void *arg); void *arg; };
 

@@ -52,6 +52,9 @@ void baseline_append(struct baseline_key key, const struct baseline *b);
  * the domain, with its address as the name. */
 typedef int baseline_fn(struct baseline_key key, const struct baseline *b, void *arg);
 int baseline_each_row(struct mk_store *st, const struct mk_jid *domain, baseline_fn *fn, void *arg);
+/* The same for those of n keys, at most 1000, that have one. at: the index of its key. */
+int baseline_each_of(struct mk_store *st, const struct baseline_key *keys, uint32_t n,
+	void (*fn)(uint32_t at, const struct baseline *b, void *arg), void *arg);
 /* Calls fn with each account and room of the domain that was imported, until it fails. */
 int baseline_each(struct mk_store *st, const struct mk_jid *domain,
 	int (*fn)(const struct mk_jid *user, void *arg), void *arg);

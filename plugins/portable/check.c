@@ -1,25 +1,22 @@
 /*
  * portable/check.c - decides whether an import or a sync may go on, before it changes anything
  *
- * The baselines tell what the source had, and the converter's survey what it has. Of the survey, 48 bytes for
- * each account and room are kept until the decision. On the thread that reads the document.
+ * The baselines tell what the source had, and the converter's survey what it has. They are compared a hundred
+ * names at a time. On the thread that reads the document.
  */
 #include "import.h"
 
 #include <meerkat/array.h>
 #include <meerkat/document.h>
-#include <meerkat/hash.h>
 #include <meerkat/retention.h>
 #include <meerkat/svc/archive.h>
-#include <stdlib.h>
-
-#include "../lib/text/order.h"
 
 #define DAY_MS INT64_C(86400000)
+#define NAMES 100
 
 /* An account or a room of the survey. */
 struct name {
-	uint64_t hash; /* first, for order_uint64 */
+	struct mk_jid *address, *domain;
 	uint64_t created;
 	int64_t newest_ms;
 	uint32_t n[CENSUS_KINDS];
@@ -27,7 +24,7 @@ struct name {
 };
 
 struct losses {
-	uint64_t had[CENSUS_KINDS], lost[CENSUS_KINDS];
+	int64_t had[CENSUS_KINDS], lost[CENSUS_KINDS];
 };
 
 /* Data that a setting would delete. */
@@ -38,15 +35,17 @@ struct expiry {
 
 struct findings {
 	struct importing *x;
-	struct name *names;
-	size_t n;
-	struct domains hosts;         /* of those names */
-	int64_t oldest_ms, newest_ms; /* of all their messages */
-	bool is_known, has_other;     /* this source, or another named one, has brought something */
-	uint64_t compared, recreated; /* names */
-	uint64_t shortened;           /* archives that have lost their newest messages, but not all */
-	bool has_lost_newest;         /* of all messages, and no removal or retention explains that */
-	struct losses of_site, of_domain;
+	struct name names[NAMES]; /* that are not compared yet */
+	uint32_t n;
+	struct domains hosts;             /* of all names */
+	int64_t oldest_ms, newest_ms;     /* of all their messages */
+	bool is_known, has_other;         /* this source, or another named one, has brought something */
+	int64_t compared, recreated;      /* names */
+	int64_t shortened;                /* archives that have lost their newest messages, but not all */
+	int64_t shortened_ms, emptied_ms; /* the newest message that such an archive, or an empty one, had */
+	struct domains domains;           /* each with its place in `losses`, plus 1 */
+	struct losses *losses;
+	size_t losses_n;
 	struct mk_buf mass_removal; /* the first one that was found */
 	struct expiry messages, files;
 };
@@ -132,59 +131,6 @@ static int check_ages(struct findings *f, struct baseline_key key, int64_t messa
 	return r;
 }
 
-/* ---- the survey ---- */
-
-static int read_name(struct findings *f, const struct mk_elem *e)
-{
-	struct mk_jid *address = NULL, *host = NULL;
-	struct holder h = { 0 };
-	int r = 0;
-
-	if (mk_jid_parse(mk_strz(mk_elem_attr(e, "jid")), &address) < 0)
-		return 0;
-	holder_read(f->x, &h, e);
-	const int64_t oldest_ms = earlier(h.oldest_ms, number_of(e, "oldest"));
-	struct name name = { .hash = mk_hash_str(mk_jid_bare(address)),
-		.created = h.created,
-		.is_revision = h.is_revision,
-		.newest_ms = h.newest_ms >= 0 ? h.newest_ms : number_of(e, "newest") };
-
-	for (int k = 0; k < CENSUS_KINDS; k++)
-		name.n[k] = (uint32_t)number_of(e, census_kinds[k].attribute);
-	if (!f->x->c->sync) {
-		const bool is_addition = mk_streq(mk_elem_attr(e, MK_PORTABLE_EXISTING), "true");
-
-		r = check_ages(f, (struct baseline_key){ NULL, address, is_addition }, oldest_ms,
-			number_of(e, "oldest-file"));
-	} else if (mk_jid_parse(mk_jid_domain(address), &host) == 0) {
-		MK_PUSH(f->names, f->n) = name;
-		domains_add(&f->hosts, host);
-		f->oldest_ms = earlier(f->oldest_ms, h.oldest_ms);
-		f->newest_ms = name.newest_ms > f->newest_ms ? name.newest_ms : f->newest_ms;
-	}
-	mk_jid_unref(&host);
-	mk_jid_unref(&address);
-	return r;
-}
-
-static int read_survey(struct findings *f)
-{
-	int r;
-
-	mk_document_enter(f->x->doc);
-	do {
-		struct mk_arena *a = mk_arena_new();
-		struct mk_elem *e;
-
-		if ((r = mk_document_next(f->x->doc, a, &e)) > 0 && (r = read_name(f, e)) == 0)
-			r = 1;
-		mk_arena_free(&a);
-	} while (r > 0);
-	if (f->n != 0)
-		qsort(f->names, f->n, sizeof *f->names, order_uint64);
-	return r;
-}
-
 /* ---- the baselines ---- */
 
 static int find_source(struct baseline_key, const struct baseline *b, void *findings)
@@ -200,7 +146,7 @@ static int find_source(struct baseline_key, const struct baseline *b, void *find
 	return f->is_known;
 }
 
-/* Fills in the keys up to CENSUS_LAST. False if the source has not brought the name. */
+/* Fills in the keys up to CENSUS_LAST. False if the name is not asked for, or not from this source. */
 static bool read_former(const struct importing *x, struct baseline_key key, const struct baseline *b,
 	uint64_t *of)
 {
@@ -209,7 +155,8 @@ static bool read_former(const struct importing *x, struct baseline_key key, cons
 	size_t k, end;
 	uint64_t name, value;
 
-	if (!baseline_section(b, source_find_section(x, &a, b), &from, &k, &end))
+	if (import_is_passed_over(x, key.user, key.domain) ||
+		!baseline_section(b, source_find_section(x, &a, b), &from, &k, &end))
 		return false;
 	for (; k < end && baseline_item(b, k, &name, &value); k++)
 		if (name <= CENSUS_LAST)
@@ -217,77 +164,200 @@ static bool read_former(const struct importing *x, struct baseline_key key, cons
 	return true;
 }
 
+static struct losses *losses_of(struct findings *f, const struct mk_jid *domain)
+{
+	uint64_t *place = domains_add(&f->domains, domain);
+
+	if (*place == 0) {
+		MK_PUSH(f->losses, f->losses_n) = (struct losses){ 0 };
+		*place = f->losses_n;
+	}
+	return &f->losses[*place - 1];
+}
+
 static void compare_times(struct findings *f, const struct name *now, const uint64_t *former)
 {
 	const int64_t newest_ms = (int64_t)former[CENSUS_NEWEST];
 	const bool is_shortened = now->newest_ms != 0 && now->newest_ms < newest_ms;
-	const bool is_emptied = now->newest_ms == 0 && f->oldest_ms != 0 && now->created != 0 &&
-		now->created == former[HOLDER_CREATED] && !holder_may_have_expired(f->oldest_ms, newest_ms);
+	const bool is_emptied = now->newest_ms == 0 && now->created != 0 &&
+		now->created == former[HOLDER_CREATED];
 
 	f->shortened += is_shortened;
-	f->has_lost_newest |= newest_ms > f->newest_ms && (is_shortened || is_emptied);
+	if (is_shortened && newest_ms > f->shortened_ms)
+		f->shortened_ms = newest_ms;
+	if (is_emptied && newest_ms > f->emptied_ms)
+		f->emptied_ms = newest_ms;
 }
 
-/* An account or a room that is gone, or has a new holder, is not emptied. A user without an account is. */
-static int compare_name(struct baseline_key key, const struct baseline *b, void *findings)
+/* sign: -1 takes back what 1 has counted. */
+static void count_losses(struct findings *f, const struct mk_jid *domain, const uint32_t *now,
+	const uint64_t *former, int sign)
 {
-	static const struct name absent;
+	struct losses *l = losses_of(f, domain);
+
+	for (int k = 0; k < CENSUS_KINDS; k++) {
+		const int64_t had = (int64_t)former[CENSUS_FIRST + k];
+
+		l->had[k] += sign * had;
+		if (had > now[k] && !source_lacks(f->x, census_kinds[k].element))
+			l->lost[k] += sign * (had - now[k]);
+	}
+}
+
+/* An account or a room that is gone is not emptied. A user without an account is. count_addition takes all of
+ * those for gone, and compare_name takes that back for those that the survey has. */
+static void count_as_gone(struct findings *f, const struct mk_jid *domain, const uint64_t *former, int sign)
+{
+	static const uint32_t nothing[CENSUS_KINDS];
+
+	if (f->x->unread != NULL)
+		return;
+	f->compared += sign;
+	count_losses(f, domain, nothing, former, sign);
+}
+
+static int count_addition(struct baseline_key key, const struct baseline *b, void *findings)
+{
 	struct findings *f = findings;
-	const uint64_t hash = mk_hash_str(mk_jid_bare(key.user));
-	const struct name *now = f->n != 0 ? bsearch(&hash, f->names, f->n, sizeof *now, order_uint64) : NULL;
 	uint64_t former[CENSUS_LAST + 1] = { 0 };
 
-	if (now == NULL && key.is_addition &&
-		(f->n == 0 || domains_get(&f->hosts, mk_jid_domain(key.user)) != NULL))
-		now = &absent;
-	if (now == NULL || import_is_passed_over(f->x, key.user, key.domain) ||
-		!read_former(f->x, key, b, former))
-		return 0;
+	if (key.is_addition && (f->hosts.n == 0 || domains_get(&f->hosts, mk_jid_domain(key.user)) != NULL) &&
+		read_former(f->x, key, b, former))
+		count_as_gone(f, key.domain, former, 1);
+	return 0;
+}
+
+/* Each name has two keys. */
+static struct baseline_key key_at(const struct findings *f, uint32_t at)
+{
+	return (struct baseline_key){ f->names[at / 2].domain, f->names[at / 2].address, at % 2 != 0 };
+}
+
+static void compare_name(uint32_t at, const struct baseline *b, void *findings)
+{
+	struct findings *f = findings;
+	const struct name *now = &f->names[at / 2];
+	uint64_t former[CENSUS_LAST + 1] = { 0 };
+
+	if (!read_former(f->x, key_at(f, at), b, former))
+		return;
 	const bool is_recreated = !now->is_revision && now->created != 0 && former[HOLDER_CREATED] != 0 &&
 		now->created != former[HOLDER_CREATED];
 
+	if (key_at(f, at).is_addition)
+		count_as_gone(f, now->domain, former, -1);
 	f->compared++;
 	f->recreated += is_recreated;
 	compare_times(f, now, former);
-	for (int k = 0; !is_recreated && k < CENSUS_KINDS; k++) {
-		const uint64_t had = former[CENSUS_FIRST + k];
+	if (!is_recreated)
+		count_losses(f, now->domain, now->n, former, 1);
+}
 
-		f->of_domain.had[k] += had;
-		if (had > now->n[k] && !source_lacks(f->x, census_kinds[k].element))
-			f->of_domain.lost[k] += had - now->n[k];
+static int compare_names(struct findings *f)
+{
+	struct baseline_key keys[2 * NAMES];
+
+	for (uint32_t k = 0; k < 2 * f->n; k++)
+		keys[k] = key_at(f, k);
+	const int r = baseline_each_of(f->x->st, keys, 2 * f->n, compare_name, f);
+
+	while (f->n > 0) {
+		mk_jid_unref(&f->names[--f->n].address);
+		mk_jid_unref(&f->names[f->n].domain);
 	}
-	return 0;
+	return r;
+}
+
+static bool are_many(int64_t gone, int64_t all)
+{
+	return gone > 0 && all > 0 && import_are_many((uint64_t)gone, (uint64_t)all);
 }
 
 static void note_losses(struct findings *f, const struct losses *l, const char *where)
 {
 	for (int k = 0; k < CENSUS_KINDS && f->mass_removal.n == 0; k++)
-		if (import_are_many(l->lost[k], l->had[k]))
-			mk_buf_printf(&f->mass_removal, "%llu of the %llu %s of %s",
-				(unsigned long long)l->lost[k], (unsigned long long)l->had[k],
-				census_kinds[k].what, where);
+		if (are_many(l->lost[k], l->had[k]))
+			mk_buf_printf(&f->mass_removal, "%lld of the %lld %s of %s", (long long)l->lost[k],
+				(long long)l->had[k], census_kinds[k].what, where);
 }
 
 static int read_baselines(struct findings *f, bool has_survey)
 {
 	struct domains all = domains_find(NULL);
+	struct losses of_site = { 0 };
 	int r = 0;
 
 	for (size_t d = 0; r == 0 && f->x->has_named_source && d < all.n; d++)
 		r = baseline_each_row(f->x->st, all.v[d], find_source, f);
 	for (size_t d = 0; r >= 0 && has_survey && d < all.n; d++) {
-		f->of_domain = (struct losses){ 0 };
-		r = baseline_each_row(f->x->st, all.v[d], compare_name, f);
-		note_losses(f, &f->of_domain, mk_jid_full(all.v[d]));
+		r = baseline_each_row(f->x->st, all.v[d], count_addition, f);
+		const struct losses *l = losses_of(f, all.v[d]);
+
+		note_losses(f, l, mk_jid_full(all.v[d]));
 		for (int k = 0; k < CENSUS_KINDS; k++) {
-			f->of_site.had[k] += f->of_domain.had[k];
-			f->of_site.lost[k] += f->of_domain.lost[k];
+			of_site.had[k] += l->had[k];
+			of_site.lost[k] += l->lost[k];
 		}
 	}
-	note_losses(f, &f->of_site, "all domains");
+	note_losses(f, &of_site, "all domains");
 	domains_free(&all);
 	mk_store_job_end(f->x->st);
 	return r < 0 ? r : 0;
+}
+
+/* ---- the survey ---- */
+
+static int read_name(struct findings *f, const struct mk_elem *e)
+{
+	struct mk_jid *address = NULL, *host = NULL;
+	struct holder h = { 0 };
+	int r = 0;
+
+	if (mk_jid_parse(mk_strz(mk_elem_attr(e, "jid")), &address) < 0)
+		return 0;
+	holder_read(f->x, &h, e);
+	const int64_t oldest_ms = earlier(h.oldest_ms, number_of(e, "oldest"));
+	struct name name = { .created = h.created,
+		.is_revision = h.is_revision,
+		.newest_ms = h.newest_ms >= 0 ? h.newest_ms : number_of(e, "newest") };
+
+	for (int k = 0; k < CENSUS_KINDS; k++)
+		name.n[k] = (uint32_t)number_of(e, census_kinds[k].attribute);
+	if (!f->x->c->sync) {
+		const bool is_addition = mk_streq(mk_elem_attr(e, MK_PORTABLE_EXISTING), "true");
+
+		r = check_ages(f, (struct baseline_key){ NULL, address, is_addition }, oldest_ms,
+			number_of(e, "oldest-file"));
+	} else if (mk_jid_parse(mk_jid_domain(address), &host) == 0) {
+		name.address = mk_jid_ref(address);
+		if ((name.domain = import_claim_domain(address)) == NULL)
+			name.domain = mk_jid_ref(host);
+		f->names[f->n++] = name;
+		domains_add(&f->hosts, host);
+		f->oldest_ms = earlier(f->oldest_ms, h.oldest_ms);
+		f->newest_ms = name.newest_ms > f->newest_ms ? name.newest_ms : f->newest_ms;
+	}
+	mk_jid_unref(&host);
+	mk_jid_unref(&address);
+	return f->n == NAMES ? compare_names(f) : r;
+}
+
+static int read_survey(struct findings *f)
+{
+	int r;
+
+	mk_document_enter(f->x->doc);
+	do {
+		struct mk_arena *a = mk_arena_new();
+		struct mk_elem *e;
+
+		if ((r = mk_document_next(f->x->doc, a, &e)) > 0 && (r = read_name(f, e)) == 0)
+			r = 1;
+		mk_arena_free(&a);
+	} while (r > 0);
+	const int compared = compare_names(f);
+
+	return r < 0 ? r : compared;
 }
 
 /* ---- the decision ---- */
@@ -302,6 +372,14 @@ static void explain_expiry(struct mk_buf *why, const struct expiry *e, const cha
 			(long long)(e->limit_ms / DAY_MS));
 }
 
+/* Of all messages, and no removal or retention explains that. An archive that can't be read looks empty. */
+static bool has_lost_newest(const struct findings *f)
+{
+	return f->shortened_ms > f->newest_ms ||
+		(f->emptied_ms > f->newest_ms && f->oldest_ms != 0 && f->x->unread == NULL &&
+			!holder_may_have_expired(f->oldest_ms, f->emptied_ms));
+}
+
 /* Adds a line to `why` for each doubt that the operator has not settled. */
 static void decide(const struct findings *f, struct mk_buf *why)
 {
@@ -312,13 +390,13 @@ static void decide(const struct findings *f, struct mk_buf *why)
 			"no import has read this source: it has another kind, cluster id or database name. "
 			"If it replaces the former one, add --accept other-source. If it is a further one, "
 			"import it without --sync first");
-	else if (!(accepts & ACCEPT_OTHER_SOURCE) && import_are_many(f->recreated, f->compared))
+	else if (!(accepts & ACCEPT_OTHER_SOURCE) && are_many(f->recreated, f->compared))
 		explain(why,
 			"%llu of %llu accounts and rooms were created at other times than the imported ones, "
 			"so this may be another site. If it is the right one, add --accept other-source",
 			(unsigned long long)f->recreated, (unsigned long long)f->compared);
 	if (!(accepts & ACCEPT_OLDER_SOURCE) &&
-		(f->has_lost_newest || (f->shortened > IMPORT_FEW && f->shortened > f->compared / 100)))
+		(has_lost_newest(f) || (f->shortened > IMPORT_FEW && f->shortened > f->compared / 100)))
 		explain(why,
 			"the source has gone back in time: it lacks the newest messages that it had before. "
 			"If that is meant, as after a restore, add --accept older-source");
@@ -347,6 +425,8 @@ int check_source(struct importing *x, bool has_survey)
 		r = read_baselines(&f, has_survey && c->sync);
 	if (r == 0)
 		decide(&f, &why);
+	if (x->unread != NULL)
+		tally_add(&x->tally, "sources", "left out: the parts that can't be read", 1, NULL);
 	if (r == -MK_EAGAIN) {
 		explain(x->error, "storage does not answer");
 	} else if (why.n != 0 && c->differs != NULL) {
@@ -362,6 +442,7 @@ int check_source(struct importing *x, bool has_survey)
 	mk_jid_unref(&f.messages.owner);
 	mk_jid_unref(&f.files.owner);
 	domains_free(&f.hosts);
-	mk_free(f.names);
+	domains_free(&f.domains);
+	mk_free(f.losses);
 	return r;
 }

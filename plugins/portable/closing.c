@@ -300,7 +300,8 @@ int closing_domains(struct importing *x)
 	struct domains gone = { 0 };
 	uint64_t all = 0;
 
-	if ((!c->sync && c->differs == NULL) || (c->only != NULL && mk_jid_local(c->only).n != 0))
+	if ((!c->sync && c->differs == NULL) || (c->only != NULL && mk_jid_local(c->only).n != 0) ||
+		source_has_lost(x, "accounts"))
 		return 0;
 	int r = find_gone_domains(x, &gone, &all);
 
@@ -313,7 +314,8 @@ int closing_domains(struct importing *x)
 			tally_add(&x->tally, "domains", IMPORT_GONE, 1, gone.v[k]);
 	}
 	domains_free(&gone);
-	if (r == 0 && c->closes_gone && !c->is_trial && c->only != NULL && x->tenants.n != 0)
+	if (r == 0 && c->closes_gone && !c->is_trial && c->only != NULL && x->tenants.n != 0 &&
+		x->unread == NULL)
 		r = put_domain(x, c->only, HAD_LAST_SYNC);
 	if (r < 0 && x->error->n == 0)
 		explain(x->error, "storage does not answer");

@@ -295,6 +295,8 @@ int compare_begin(struct storing *t)
 	if (a->state != IS_HERE)
 		return 0;
 	t->result = read_base(t);
+	/* Without a comparison, only what an import brings for the first time is known to be here. */
+	a->may_differ = !conf->sync && (conf->update || c->section != SIZE_MAX);
 	if (t->result == 0 && import_compares(t->x, a))
 		t->result = read_other_base(t);
 	bool may_sync = conf->sync && (c->has_base || import_is_addition(a));
@@ -331,6 +333,12 @@ static bool note_item(const struct item *item, void *arg)
 	return true;
 }
 
+static bool is_unknown_option(struct comparison *c, const struct item *item, const struct record *r)
+{
+	return (item->flags & ITEM_OPTION) && !r->is_known_here && item->e != item->top &&
+		record_get(c, item->parent)->is_known_here;
+}
+
 static bool verify_item(const struct item *item, void *arg)
 {
 	struct pass *p = arg;
@@ -341,8 +349,7 @@ static bool verify_item(const struct item *item, void *arg)
 		return true;
 	if (!p->is_compared) {
 		p->not_compared++;
-	} else if ((item->flags & ITEM_OPTION) && !r->is_known_here && item->e != item->top &&
-	           record_get(c, item->parent)->is_known_here) {
+	} else if (is_unknown_option(c, item, r)) {
 		p->unknown++;
 	} else {
 		p->compared++;
@@ -358,8 +365,12 @@ static bool sync_item(const struct item *item, void *arg)
 	struct account *a = p->t->a;
 	struct record *r = item->digest != 0 ? record_of(a->comparison, item, SOURCE) : NULL;
 
-	if (r == NULL || imported(r) == item->digest || r->digest[HERE] == item->digest)
+	if (r == NULL || r->digest[HERE] == item->digest)
 		return false;
+	if (imported(r) == item->digest) {
+		a->may_differ |= p->is_compared && !is_unknown_option(a->comparison, item, r);
+		return false;
+	}
 	bool is_default = (item->flags & ITEM_OPTION) && (imported(r) == 0 || !r->is_known_here);
 	r->is_conflict = p->is_compared && is_changed_here(r) && !is_default;
 	if (r->is_conflict)
@@ -538,12 +549,15 @@ static bool is_gone(const struct item *item, void *arg)
 			count_kept(p, "the source lacks their table");
 		return false;
 	}
+	const bool is_difference = imported(r) != 0 || ((item->flags & ITEM_EXACT) && !t->a->must_exist);
+
 	if (t->x->c->differs != NULL) {
-		if (imported(r) != 0 || ((item->flags & ITEM_EXACT) && !t->a->must_exist))
+		if (is_difference)
 			report(p, item, "only here");
 		return false;
 	}
 	if (r->digest[BASE] == 0) {
+		t->a->may_differ |= is_difference;
 		tally_add(&t->x->tally, p->part->what, OF_UNKNOWN, r->digest[UNKNOWN] != 0, t->a->user);
 		return false;
 	}
@@ -652,7 +666,8 @@ void compare_remove_gone(struct storing *t)
 {
 	if (t->a->room != NULL)
 		compare_elements(t, t->a->room);
-	if (t->result == 0 && (import_compares(t->x, t->a) || t->a->comparison->takes_over) && !is_partial(t))
+	if (t->result == 0 && (import_compares(t->x, t->a) || t->a->comparison->takes_over) &&
+	    !is_partial(t) && !t->a->is_damaged)
 		parts_each(t->a->domain, remove_gone, t);
 }
 
@@ -662,7 +677,7 @@ void compare_remove_gone(struct storing *t)
 static void add_own_section(const struct storing *t)
 {
 	const struct comparison *c = t->a->comparison;
-	const bool keeps_gone = is_partial(t) || (!t->x->c->sync && !c->takes_over);
+	const bool keeps_gone = is_partial(t) || t->a->is_damaged || (!t->x->c->sync && !c->takes_over);
 
 	baseline_begin_section(&t->a->baseline, is_partial(t) ? (struct source){ 0 } : t->x->source);
 	for (const struct record *r = c->first; r != NULL; r = r->next) {

@@ -59,7 +59,8 @@ static int compare_absent(struct importing *x, struct mk_jid *domain)
 	const bool is_disabled = tenant_of(&x->disabled, domain) != NULL;
 	int r = 0;
 
-	if (!x->has_named_source || (x->c->only != NULL && !mk_jid_eq(x->c->only, domain)))
+	if (!x->has_named_source || x->unread != NULL ||
+	    (x->c->only != NULL && !mk_jid_eq(x->c->only, domain)))
 		return 0;
 	if (is_disabled && (r = tenant_enable(x, domain, true)) < 0)
 		return r;
@@ -86,6 +87,8 @@ static int note_gone(struct roll *c, const struct mk_jid *user, bool is_room)
 	struct importing *x = c->x;
 	int r = 0;
 
+	if (source_has_lost(x, is_room ? "rooms" : "accounts"))
+		return 0;
 	if (is_room) {
 		r = parts_find_room(x->st, c->domain, user);
 	} else {

@@ -230,6 +230,11 @@ static int ask(struct storing *t)
 		tally_add(&t->x->tally, "accounts", "left out: they don't exist here, and the source has "
 			"only additions to them; import the accounts first", !a->is_absent, a->user);
 	}
+	if (a->state == IS_NEW && source_has_lost(t->x, "suspensions")) {
+		a->state = IS_REFUSED;
+		tally_add(&t->x->tally, "accounts", "left out: they are new, and may be suspended in a table "
+			"that can't be read", 1, a->user);
+	}
 	if (a->state == IS_NEW && a->password == NULL && t->x->c->differs == NULL &&
 	    !mk_account_can_add(mk_jid_domain(a->user))) {
 		a->state = IS_REFUSED;
@@ -349,6 +354,7 @@ static int finish(struct storing *t)
 	if (!a->is_service)
 		holder_note_census(t->x, a);
 	t->result = compare_end(t);
+	a->is_finished = t->result == 0;
 	/* An earlier room of this name may have left a baseline, so this one can't be appended. It is written
 	 * again when the room is made: from then on, a missing room has been removed here. */
 	if (t->result == 0 && a->state == IS_NEW && a->has_new_baseline && a->is_claimed) {
@@ -648,6 +654,12 @@ static int read_children(struct importing *x, struct account *a, struct piece **
 				return r;
 			continue;
 		}
+		if (mk_elem_is(e, "damaged", MK_PORTABLE_NS_ACCOUNT)) {
+			a->is_damaged = true;
+			tally_add(&x->tally, "damaged files", "left as they are: nothing of their owners is "
+				"removed", 1, a->user);
+			continue;
+		}
 		if (marks_read(a, e))
 			continue;
 		parts_each(a->domain, find_cut, &c);
@@ -689,16 +701,21 @@ static struct account *account_new(const struct importing *x, const struct mk_ji
 }
 
 /* Reads the children of the current element into the account. Takes a. */
-static int read_account(struct importing *x, struct account *a)
+static int read_account(struct importing *x, struct account *a, const struct mk_elem *tag)
 {
 	int r;
 
-	mk_document_enter(x->doc);
-	struct piece *p = piece_new(x, a);
-	x->account[x->n++] = a;
 	x->begun++;
 	if (x->c->sync || x->c->differs != NULL)
 		gone_note(&x->seen, a);
+	if (x->c->sends_marks && mk_elem_attr(tag, MK_PORTABLE_UNCHANGED) != NULL) {
+		tally_add(&x->tally, import_kind(a), x->c->sync ? "unchanged" : "compared", 1, NULL);
+		account_free(a);
+		return 0;
+	}
+	mk_document_enter(x->doc);
+	struct piece *p = piece_new(x, a);
+	x->account[x->n++] = a;
 	r = read_children(x, a, &p);
 	if (r < 0) {
 		mk_arena_free(&p->arena);
@@ -751,7 +768,7 @@ static int read_user(struct importing *x, const struct mk_elem *shown)
 	const char *disabled = mk_elem_attr_ns(shown, "disabled", NS_PROSODY);
 	if (disabled != NULL && strcmp(disabled, "false") != 0 && a->suspended == NULL)
 		a->suspended = mk_strdup("");
-	return read_account(x, a);
+	return read_account(x, a, shown);
 }
 
 bool import_is_passed_over(const struct importing *x, const struct mk_jid *address, const struct mk_jid *d)
@@ -784,7 +801,7 @@ static int read_room(struct importing *x, const struct mk_elem *shown)
 		a->room = mk_elem_copy(a->arena, shown);
 		holder_read(x, &a->holder, shown);
 		a->must_exist = mk_streq(mk_elem_attr(shown, MK_PORTABLE_EXISTING), "true");
-		r = read_account(x, a);
+		r = read_account(x, a, shown);
 	}
 	mk_jid_unref(&room);
 	mk_jid_unref(&domain);
@@ -809,7 +826,7 @@ static int read_service(struct importing *x, const struct mk_elem *shown)
 		struct account *a = account_new(x, service, domain);
 		a->is_claimed = true;
 		a->is_service = true;
-		r = read_account(x, a);
+		r = read_account(x, a, shown);
 	}
 	mk_jid_unref(&service);
 	mk_jid_unref(&domain);
@@ -1114,6 +1131,9 @@ static int remember_accounts(struct importing *x)
 	for (uint32_t k = 0; k < x->n; k++)
 		if (x->account[k]->has_new_baseline && is_wanted(x, x->account[k]))
 			submit(x, x->account[k], remember_run);
+	if (wait_for_pieces(x) < 0)
+		return x->failed;
+	marks_digest_pending(x);
 	for (uint32_t k = 0; k < x->n; k++)
 		if (marks_are_due(x, x->account[k]) && is_wanted(x, x->account[k]))
 			submit(x, x->account[k], marks_remember);
@@ -1144,6 +1164,7 @@ static void release_accounts(struct importing *x)
 	wait_for_all(x);
 	while (x->n > 0)
 		account_free(x->account[--x->n]);
+	tally_forget_left(&x->tally);
 }
 
 int import_settle(struct importing *x)
@@ -1372,6 +1393,7 @@ int portable_import(struct mk_store *st, int fd, const struct portable_conf *c, 
 	domains_free(&x->tenants);
 	domains_free(&x->skipped);
 	mk_free(x->lacks);
+	mk_free(x->unread);
 	domains_free(&x->disabled);
 	domains_free(&x->planned);
 	mk_document_free(&x->doc);

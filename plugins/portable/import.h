@@ -51,6 +51,7 @@ struct account {
 	bool has_secret;               /* in its arena                          */
 	bool is_absent;                /* additions that the document no longer has at all */
 	bool is_cut;                   /* the document ended within it: nobody knows what it had */
+	bool is_damaged;               /* at the source, which may have more of it */
 	struct holder holder;
 	struct census census;          /* of its pieces so far                  */
 	/* of the thread that has a piece of it */
@@ -65,6 +66,10 @@ struct account {
 	bool has_other_password;       /* than the account that is here         */
 	/* Of its archive. The document has only the rows behind `after`, unless that is 0. */
 	struct { const char *source; int64_t after, at; bool is_refused; } mark;
+	const char *digest;            /* of all else that the source has; or NULL */
+	uint64_t local_digest;         /* 0: it is not known to equal the source */
+	bool is_finished;              /* all its pieces are stored or compared */
+	bool may_differ;               /* from the source, after this run       */
 	bool has_note, is_made;        /* mk_import_note                        */
 	mk_usec noted;
 	bool has_changes;              /* with --sync                           */
@@ -84,7 +89,7 @@ struct importing {
 	_Atomic bool cannot_note;      /* storage has failed in release_accounts */
 	struct source source;
 	bool has_named_source;         /* so the document has all that the source has */
-	char *lacks;                   /* MK_PORTABLE_LACKS, or NULL            */
+	char *lacks, *unread;          /* MK_PORTABLE_LACKS and UNREAD, or NULL */
 	int64_t oldest_of_all_ms;      /* of the root, or -1                    */
 	struct seen seen;
 	struct domains listed;         /* with a <domain/> or accounts in the document */
@@ -144,6 +149,8 @@ void source_read(struct importing *x, const struct mk_elem *root);
 bool source_is_named(const struct source *s);
 /* Whether the source has no table for the elements of this name or namespace. */
 bool source_lacks(const struct importing *x, const char *word);
+/* Whether MK_PORTABLE_UNREAD has this word. */
+bool source_has_lost(const struct importing *x, const char *word);
 /* Which section of a's baseline tells what this source had at the last import; SIZE_MAX: none. */
 size_t source_find_section(const struct importing *x, const struct account *a, const struct baseline *b);
 
@@ -200,13 +207,27 @@ void compare_report(struct importing *x, const struct mk_jid *user, const char *
 
 /* Before the document is read from fd. */
 int marks_send(struct importing *x, int fd);
-/* Whether e, which lasts as long as a, is its mark. */
+/* Whether e, which lasts as long as a, is its mark or its digest. */
 bool marks_read(struct account *a, const struct mk_elem *e);
 /* No plugin has stored t->e. If that is an archive, it gets no mark. */
 void marks_refuse(const struct storing *t);
+/* When all else of the pending accounts is stored: sets their local_digest. */
+void marks_digest_pending(struct importing *x);
 /* When the archive's rows are durable, and its owner is made. */
 bool marks_are_due(const struct importing *x, const struct account *a);
 int marks_remember(struct importing *x, struct mk_store *st, struct account *a);
+
+/* ---- local.c -------------------------------------------------------------------------------- */
+
+struct local_digest {
+	struct mk_jid *address;
+	bool is_room;
+	bool has_keys;                 /* in the table of the internal credential source */
+	uint64_t sum, pending;
+};
+/* Fills in the digests of n accounts and rooms of a domain. False if they can't be had. */
+bool local_digests(const struct importing *x, const struct mk_jid *domain, struct local_digest *all,
+	size_t n);
 
 /* ---- holder.c ------------------------------------------------------------------------------- */
 

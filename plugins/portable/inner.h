@@ -37,18 +37,31 @@
 /* On <server-data/>: the namespaces or names, with spaces between, of those children of <user/>,
  * <room/> and <service/> for which the source has no table. */
 #define MK_PORTABLE_LACKS "meerkat-lacks"
+/* On <server-data/>: parts of the source could not be read, and MK_PORTABLE_LACKS has their elements. The
+ * words "accounts" and "rooms" tell that some of those are missing, and "suspensions" that these are. */
+#define MK_PORTABLE_UNREAD "meerkat-unread"
+/* With the value "true" on an empty <user/> or <room/>: it has the digest that marks_send has sent. */
+#define MK_PORTABLE_UNCHANGED "meerkat-unchanged"
+#define MK_PORTABLE_DIGEST_DIGITS 32
 /* With the value "true" on <host/>: this dynamic domain was disabled. */
 #define MK_PORTABLE_DISABLED "meerkat-disabled"
 /* The first child of <server-data/>, of MK_PORTABLE_NS_ACCOUNT. It has a <name jid='...'/> for each account
  * and room, with the attributes above, those of census_kinds, and the times oldest, newest and
  * oldest-file. */
 #define MK_PORTABLE_SURVEY "survey"
-/* Of <suspended>REASON</suspended> in <user/>. */
+/* Of <suspended>REASON</suspended> in <user/>, and of <damaged/>: a sync must remove nothing of it. */
 #define MK_PORTABLE_NS_ACCOUNT "urn:meerkat:portable:account"
 
 #define CANCELLED "nobody waits for it any more, or the plugin or the server is stopping"
 /* Adds a line to the text of an error. */
 #define explain(error, ...) (mk_buf_printf(error, __VA_ARGS__), mk_buf_addc(error, '\n'))
+
+/* For a sum of digests, in which the order does not matter. */
+static inline uint64_t digest_mixed(uint64_t h)
+{
+	h = (h ^ h >> 32) * UINT64_C(0x9e3779b97f4a7c15);
+	return h ^ h >> 29;
+}
 
 /* ---- domains.c; jobs ----------------------------------------------------------------------- */
 
@@ -82,11 +95,15 @@ struct tally {
 	struct mk_arena *arena;
 	struct line *last;             /* that was added                        */
 	uint32_t kinds;
+	struct mk_buf left;            /* hashes of the addresses of which something was left */
 };
 void tally_begin(struct tally *t);
 /* user is kept as the example if this result is new. Any thread. */
 void tally_add(struct tally *t, const char *what, const char *result, uint64_t n,
 	const struct mk_jid *user);
+/* Whether a result that begins with "left" has named the user since tally_forget_left. */
+bool tally_has_left(const struct tally *t, const struct mk_jid *user);
+void tally_forget_left(struct tally *t);
 void tally_end(struct tally *t, portable_row_fn *row, void *arg);
 
 /* ---- credentials.c ------------------------------------------------------------------------ */

@@ -19,13 +19,6 @@
 static uint64_t add(uint64_t h, struct mk_str s) { return mk_fnv64_step(mk_fnv64(h, s), 256); }
 static uint64_t addz(uint64_t h, const char *z) { return add(h, mk_strz(z)); }
 
-/* For a sum, in which the order does not matter. */
-static uint64_t mixed(uint64_t h)
-{
-	h = (h ^ h >> 32) * UINT64_C(0x9e3779b97f4a7c15);
-	return h ^ h >> 29;
-}
-
 static bool is_space(char c) { return c == ' ' || c == '\t' || c == '\r' || c == '\n'; }
 
 /* Whether preparation would not change it, as is true of most. */
@@ -68,9 +61,9 @@ static void add_attribute(void *attributes, const char *name, const char *xmlns,
 	if (is_among(name, all->ignored))
 		return;
 	if (strcmp(name, "stamp") == 0 && mk_time_parse(mk_strz(value), &ms) == 0)
-		all->sum += mixed(mk_fnv64_step(h, (uint64_t)ms));
+		all->sum += digest_mixed(mk_fnv64_step(h, (uint64_t)ms));
 	else
-		all->sum += mixed(addz(h, value));
+		all->sum += digest_mixed(addz(h, value));
 }
 
 /* The start tag and the text. Indentation does not count, nor the line breaks in a vCard's picture. */
@@ -155,7 +148,7 @@ static uint64_t of_contact(const struct mk_elem *e)
 		return 0;
 	for (const struct mk_elem *g = mk_elem_first(e); g != NULL; g = mk_elem_next(g))
 		if (mk_elem_is(g, "group", NULL) && mk_elem_text(g).n != 0)
-			groups += mixed(add(MK_FNV64_INIT, mk_elem_text(g)));
+			groups += digest_mixed(add(MK_FNV64_INIT, mk_elem_text(g)));
 	return mk_fnv64_step(mk_fnv64_step(addz(MK_FNV64_INIT, mk_elem_attr(e, "name")), flags), groups);
 }
 
@@ -185,7 +178,7 @@ static struct mk_str as_number(struct mk_str v)
 
 static uint64_t of_value(const struct mk_elem *e)
 {
-	return mk_elem_text(e).n != 0 ? mixed(add(MK_FNV64_INIT, as_number(mk_elem_text(e)))) : 0;
+	return mk_elem_text(e).n != 0 ? digest_mixed(add(MK_FNV64_INIT, as_number(mk_elem_text(e)))) : 0;
 }
 
 static uint64_t of_field(const struct mk_elem *e)
@@ -197,7 +190,7 @@ static uint64_t of_field(const struct mk_elem *e)
 			h += of_value(v);
 	/* Documents write an empty list of roles as "none", since a field without a value is not set. */
 	if (h == 0 && mk_streq(mk_elem_attr(e, "type"), "list-multi"))
-		h = mixed(addz(MK_FNV64_INIT, "none"));
+		h = digest_mixed(addz(MK_FNV64_INIT, "none"));
 	return mk_streq(mk_elem_attr(e, "var"), "FORM_TYPE") ? 0 : h;
 }
 
@@ -221,7 +214,7 @@ static uint64_t of_preferences(const struct mk_elem *e)
 
 	for (const struct mk_elem *list = mk_elem_first(e); list != NULL; list = mk_elem_next(list))
 		for (const struct mk_elem *j = mk_elem_first(list); j != NULL; j = mk_elem_next(j))
-			h += mixed(add_address(addz(MK_FNV64_INIT, mk_elem_name(list)),
+			h += digest_mixed(add_address(addz(MK_FNV64_INIT, mk_elem_name(list)),
 				mk_elem_text(j), false));
 	return h;
 }
@@ -253,11 +246,11 @@ static uint64_t of_list(const struct mk_elem *e)
 		r->digest = mk_streq(mk_elem_attr(c, "type"), "jid") ? add_address(r->digest, value, false)
 			: add(r->digest, value);
 		for (const struct mk_elem *kind = mk_elem_first(c); kind != NULL; kind = mk_elem_next(kind))
-			r->digest += mixed(of_nothing(kind));
+			r->digest += digest_mixed(of_nothing(kind));
 	}
 	qsort(v, n, sizeof *v, by_order);
 	for (uint32_t k = 0; k < n; k++)
-		h = mixed(mk_fnv64_step(h, v[k].digest));
+		h = digest_mixed(mk_fnv64_step(h, v[k].digest));
 	mk_free(v);
 	return h;
 }

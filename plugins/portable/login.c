@@ -130,6 +130,7 @@ static void sync_password(struct storing *t, const struct baseline *base,
 	if (is_same || (!is_plain && have_same_password(&a->baseline.keys, &base->keys))) {
 		if (is_plain)
 			a->baseline.keys = *here;
+		a->may_differ |= !is_same;
 	} else if (have_same_password(here, &base->keys)) {
 		a->has_changes = true;
 		tally_add(&t->x->tally, "passwords", t->x->c->is_trial ? "would be changed" : "changed", 1,
@@ -197,7 +198,8 @@ static int end_suspension(struct storing *t, uint64_t *digest)
 	struct importing *x = t->x;
 	int r = x->c->is_trial ? 0 : -MK_EAGAIN;
 
-	if (digest[HERE] != digest[BASE] || !x->has_named_source || source_lacks(x, "suspended")) {
+	if (digest[HERE] != digest[BASE] || !x->has_named_source || source_lacks(x, "suspended") ||
+	    t->a->is_damaged) {
 		tally_add(&x->tally, "suspensions", IMPORT_GONE, 1, t->a->user);
 		t->a->baseline.is_suspended = true;
 		digest[SOURCE] = digest[BASE];
@@ -246,6 +248,7 @@ static int compare_suspension(struct storing *t, const struct baseline *base)
 				is_here ? "only here" : "missing");
 		return 0;
 	}
+	a->may_differ |= is_here != is_there && (is_there || was_there || !a->must_exist);
 	if (!is_there)
 		return is_here && was_there ? end_suspension(t, digest) : 0;
 	const bool has_new_reason = digest[HERE] == digest[BASE] && digest[HERE] != digest[SOURCE];

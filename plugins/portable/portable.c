@@ -25,9 +25,10 @@ struct moving {
 	"the name that the source's database had at the last import, if it has another now" }
 
 #define MARKS_ARG { "marks", MK_ARG_FLAG, true, \
-	"only for 'meerkatctl import': tell its converter how much of each archive is here" }
+	"only for 'meerkatctl import': tell its converter how much of each account is here" }
 
-#define ACCEPT_WORDS "other-source, older-source, removals, expiry, and either same-holders or new-holders"
+#define ACCEPT_WORDS \
+	"other-source, older-source, removals, expiry, unreadable, and either same-holders or new-holders"
 
 /* input: the file that is read, or -1. */
 static struct moving moving_begin(struct mk_cmd *c, int input)
@@ -155,7 +156,7 @@ static const struct mk_arg args_import[] = {
 static bool parse_accepts(const char *list, unsigned *out)
 {
 	static const char *const words[] = { "other-source", "older-source", "removals", "expiry",
-		"same-holders", "new-holders", NULL };
+		"same-holders", "new-holders", "unreadable", NULL };
 
 	for (const char *p = list; p != NULL && *p != '\0'; p += strspn(p, ", ")) {
 		const struct mk_str word = { p, strcspn(p, ", ") };

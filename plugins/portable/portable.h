@@ -20,9 +20,9 @@ extern const struct mk_command csv_command, csv_text_command;
 typedef void portable_row_fn(void *arg, const char *what, uint64_t n, const char *result,
 	const char *example);
 
-/* The doubts that the operator has settled with --accept. */
+/* The doubts that the operator has settled with --accept. That of UNREADABLE is the converter's. */
 enum { ACCEPT_OTHER_SOURCE = 1, ACCEPT_OLDER_SOURCE = 2, ACCEPT_REMOVALS = 4, ACCEPT_EXPIRY = 8,
-	ACCEPT_SAME_HOLDERS = 16, ACCEPT_NEW_HOLDERS = 32 };
+	ACCEPT_SAME_HOLDERS = 16, ACCEPT_NEW_HOLDERS = 32, ACCEPT_UNREADABLE = 64 };
 
 struct portable_conf {
 	struct mk_inst *inst;          /* its data is the pool that imports     */

@@ -10,10 +10,12 @@
 void source_read(struct importing *x, const struct mk_elem *root)
 {
 	const char *text = mk_elem_attr(root, MK_PORTABLE_SOURCE),
-		   *lacks = mk_elem_attr(root, MK_PORTABLE_LACKS);
+		   *lacks = mk_elem_attr(root, MK_PORTABLE_LACKS),
+		   *unread = mk_elem_attr(root, MK_PORTABLE_UNREAD);
 
 	x->has_named_source = text != NULL;
 	x->lacks = lacks != NULL ? mk_strdup(lacks) : NULL;
+	x->unread = unread != NULL ? mk_strdup(unread) : NULL;
 	if (mk_parse_int(mk_strz(mk_elem_attr(root, MK_PORTABLE_OLDEST_OF_ALL)), 0, INT64_MAX,
 		    &x->oldest_of_all_ms) < 0)
 		x->oldest_of_all_ms = -1;
@@ -31,9 +33,9 @@ bool source_is_named(const struct source *s)
 	return s->id != 0 && s->kind != mk_fnv64(MK_FNV64_INIT, mk_strz(UNNAMED));
 }
 
-bool source_lacks(const struct importing *x, const char *word)
+static bool has_word(const char *words, const char *word)
 {
-	for (const char *p = x->lacks; p != NULL && *p != '\0'; p += strspn(p, " ")) {
+	for (const char *p = words; p != NULL && *p != '\0'; p += strspn(p, " ")) {
 		const size_t n = strcspn(p, " ");
 
 		if (mk_str_eqz((struct mk_str){ p, n }, word))
@@ -41,6 +43,16 @@ bool source_lacks(const struct importing *x, const char *word)
 		p += n;
 	}
 	return false;
+}
+
+bool source_lacks(const struct importing *x, const char *word)
+{
+	return has_word(x->lacks, word);
+}
+
+bool source_has_lost(const struct importing *x, const char *word)
+{
+	return has_word(x->unread, word);
 }
 
 /*

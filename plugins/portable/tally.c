@@ -6,12 +6,37 @@
  */
 #include "inner.h"
 
+#include <meerkat/hash.h>
+
 #define KINDS 500
 
 void tally_begin(struct tally *t)
 {
 	*t = (struct tally){ .arena = mk_arena_new() };
 	pthread_mutex_init(&t->lock, NULL);
+}
+
+bool tally_has_left(const struct tally *t, const struct mk_jid *user)
+{
+	const uint64_t hash = mk_hash_str(mk_jid_bare(user));
+
+	for (size_t at = 0; at < t->left.n; at += sizeof hash)
+		if (memcmp(t->left.p + at, &hash, sizeof hash) == 0)
+			return true;
+	return false;
+}
+
+void tally_forget_left(struct tally *t)
+{
+	mk_buf_free(&t->left);
+}
+
+static void note_left(struct tally *t, const struct mk_jid *user)
+{
+	const uint64_t hash = mk_hash_str(mk_jid_bare(user));
+
+	if (t->left.n == 0 || memcmp(t->left.p + t->left.n - sizeof hash, &hash, sizeof hash) != 0)
+		mk_buf_add(&t->left, &hash, sizeof hash);
 }
 
 void tally_add(struct tally *t, const char *what, const char *result, uint64_t n,
@@ -22,6 +47,8 @@ void tally_add(struct tally *t, const char *what, const char *result, uint64_t n
 	if (n == 0)
 		return;
 	pthread_mutex_lock(&t->lock);
+	if (user != NULL && strncmp(result, "left", 4) == 0)
+		note_left(t, user);
 	while (*at != NULL && (strcmp((*at)->what, what) != 0 || strcmp((*at)->result, result) != 0))
 		at = &(*at)->next;
 	if (*at == NULL && t->kinds < KINDS) {
@@ -51,6 +78,7 @@ void tally_end(struct tally *t, portable_row_fn *row, void *arg)
 				row(arg, l->what, l->n, l->result, l->example);
 	pthread_mutex_destroy(&t->lock);
 	mk_arena_free(&t->arena);
+	tally_forget_left(t);
 }
 
 void parts_count(const struct mk_portable *p, const char *what, struct tally *t)

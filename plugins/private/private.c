@@ -307,7 +307,8 @@ static int portable_remove(struct mk_inst *i, struct mk_store *st, const struct 
 
 static const struct mk_portable_takes takes[] = { { "query", NS, 1 }, { 0 } };
 static const struct mk_portable_svc portable = { .size = sizeof portable, .what = "private data",
-	.takes = takes, .write = portable_write, .read = portable_read, .remove = portable_remove };
+	.takes = takes, .write = portable_write, .read = portable_read, .remove = portable_remove,
+	.tables = "private" };
 
 /* ---- commands -------------------------------------------------------------------------------- */
 

@@ -597,7 +597,9 @@ int portable_start(struct mk_inst *i)
 	static const struct mk_portable_takes nodes[] = { { "pubsub", NS_OWNER, 1 }, { 0 } };
 	static const struct mk_portable_svc parts[] = {
 		{ .size = sizeof *parts, .what = "items of personal nodes", .takes = takes, .write = write,
-		  .read = read, .remove = remove_gone },
+		  .read = read, .remove = remove_gone,
+		  .tables = "pubsub_node pubsub_item pubsub_affiliation:address "
+			"pubsub_subscription:address" },
 		/* Items before nodes, as in write(). */
 		{ .size = sizeof *parts, .what = "items of services", .takes = takes + 1, .read = read,
 		  .of_services = true, .write_room = write_service_items, .remove = remove_gone },

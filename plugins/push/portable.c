@@ -71,7 +71,8 @@ int device_import_start(struct mk_inst *i)
 {
 	static const struct mk_portable_takes takes[] = { { "enable", NS, 0 }, { 0 } };
 	static const struct mk_portable_svc svc = { .size = sizeof svc, .what = "push devices",
-		.takes = takes, .write = write, .read = read, .remove = remove_device };
+		.takes = takes, .write = write, .read = read, .remove = remove_device,
+		.tables = "push_device" };
 
 	return mk_service_offer(i, "portable", 1, &svc);
 }

@@ -236,7 +236,8 @@ int roster_portable_start(struct mk_inst *i)
 	static const struct mk_portable_takes takes[] = { { "query", NS_ROSTER, 1 },
 		{ "presence", "jabber:client", 0 }, { "presence", NS_PIE, 0 }, { 0 } };
 	static const struct mk_portable_svc svc = { .size = sizeof svc, .what = "contacts", .takes = takes,
-		.write = write, .read = read, .remove = remove_items };
+		.write = write, .read = read, .remove = remove_items,
+		.tables = "roster" };
 
 	return mk_service_offer(i, "portable", 1, &svc);
 }

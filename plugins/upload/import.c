@@ -257,7 +257,8 @@ int upload_import_start(struct mk_inst *i)
 	static const struct mk_portable_takes takes[] = { { "files", NS_FILES, 1 }, { 0 } };
 	static const struct mk_portable_svc svc = { .size = sizeof svc, .what = "uploaded files",
 		.takes = takes, .write = upload_export, .read = read_files, .compare = compare_files,
-		.why_kept = "archived messages link to them" };
+		.why_kept = "archived messages link to them",
+		.tables = "upload_file:user" };
 
 	return mk_service_offer(i, "portable", 1, &svc);
 }

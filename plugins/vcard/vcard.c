@@ -172,7 +172,8 @@ static int portable_remove(struct mk_inst *i, struct mk_store *st, const struct 
 
 static const struct mk_portable_takes takes[] = { { "vCard", NS_VCARD, 0 }, { 0 } };
 static const struct mk_portable_svc portable = { .size = sizeof portable, .what = "vCards", .takes = takes,
-	.write = portable_write, .read = portable_read, .remove = portable_remove };
+	.write = portable_write, .read = portable_read, .remove = portable_remove,
+	.tables = "vcard" };
 
 static const struct mk_vcard_svc service = { sizeof service, store_get, svc_set, store_search,
 	store_set_from };

@@ -78,6 +78,7 @@ EXTRA_DIST += test/bench/README.md test/bench/RESULTS.md test/bench/scenario/REA
 EXTRA_DIST += \
 	test/bench/capacity test/bench/chat_commands.py test/bench/cluster-counts test/bench/cluster-load \
 	test/bench/counts test/bench/counts.json test/bench/flood test/bench/growth test/bench/install-peers \
+	test/bench/unchanged_accounts.py \
 	test/bench/last_sync.py test/bench/levels test/bench/million test/bench/one_node.py test/bench/peers.py \
 	test/bench/room-traffic test/bench/scale test/bench/web.py test/bench/chat_events.py test/bench/year \
 	test/bench/short_runs.py

@@ -15,7 +15,7 @@ import resource
 import subprocess
 import sys
 import time
-from contextlib import closing
+from contextlib import closing, suppress
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 
@@ -47,9 +47,14 @@ def add_messages(db: PgSql, before: float, each: int, accounts: int) -> None:
 
 
 def cpu_of_database(db: PgSql) -> float:
-    """With that of its processes that have ended."""
-    with open("/proc/%d/stat" % db.process.pid) as f:
-        return sum(map(int, f.read().rpartition(")")[2].split()[11:15])) / os.sysconf("SC_CLK_TCK")
+    """With that of its processes, also those that have ended."""
+    def ticks(pid: int | str) -> int:
+        with suppress(OSError), open("/proc/%s/stat" % pid) as f:
+            return sum(map(int, f.read().rpartition(")")[2].split()[11:15]))
+        return 0
+
+    with open("/proc/%d/task/%d/children" % (db.process.pid, db.process.pid)) as f:
+        return sum(map(ticks, [db.process.pid, *f.read().split()])) / os.sysconf("SC_CLK_TCK")
 
 
 def timed(s: mk.Server, db: PgSql, what: str, *words: str) -> tuple[float, int]:
@@ -59,12 +64,15 @@ def timed(s: mk.Server, db: PgSql, what: str, *words: str) -> tuple[float, int]:
         return [s.cpu_seconds(), children.ru_utime + children.ru_stime, cpu_of_database(db)]
 
     begin, before = time.monotonic(), used()
-    out = subprocess.run([os.path.join(s.build, "meerkatctl"), "-s", s.path("ctl"), "import", *words,
-                          "--json"], check=True, stdout=subprocess.PIPE).stdout
+    done = subprocess.run([os.path.join(s.build, "meerkatctl"), "-s", s.path("ctl"), "import", *words,
+                           "--json"], stdout=subprocess.PIPE, text=True)
+    if done.returncode != 0:
+        sys.exit("%s has failed: %s" % (what, done.stdout[:2000]))
     cpu = [after - was for was, after in zip(before, used())]
     print("  %-14s %6.1f s; CPU: %.1f s (server %.1f, converter %.1f, PostgreSQL %.1f)" % (
         what, time.monotonic() - begin, sum(cpu), *cpu), flush=True)
-    return sum(cpu), sum(row["count"] for row in json.loads(out) if row["what"] == "archived messages")
+    rows = json.loads(done.stdout)
+    return sum(cpu), sum(row["count"] for row in rows if row["what"] == "archived messages")
 
 
 def measure(o: argparse.Namespace, messages: int) -> list[float]:

@@ -62,6 +62,8 @@ RUNS = {
     "scale": ("scale --divide 100", "| 100,000 | 1 | last page | # | # | # |",
               "| 10,000 | 1 | removal | # | # | # |", "| 20 | 1 | a room is added | # | # | # |"),
     "chat_events": ("chat_events.py --short", "idle streams: # KB each", "# with the streams, # without"),
+    "unchanged_accounts": ("unchanged_accounts.py --short", "verify --quick +# s; CPU: # s",
+                           "the sync and the quick check: # s of CPU"),
     "web": ("web.py --short", "open event streams: # KB each"),
     "year": ("year --days 7", "| 7 | # | # | # | # |"),
 }

@@ -123,10 +123,14 @@ static bool has_flag(const char *flag, char **words, int n)
 	return n > 0;
 }
 
-static bool is_sql_server(const char *path)
+/* The server checks the list. */
+static bool accepts_unreadable(char **words, int n)
 {
-	return strstr(path, "://") != NULL && (strncmp(path, "postgres", 8) == 0 ||
-		strncmp(path, "mysql", 5) == 0 || strncmp(path, "mariadb", 7) == 0);
+	for (int k = 1; k < n; k++)
+		if ((strcmp(words[k - 1], "--accept") == 0 || strncmp(words[k], "--accept=", 9) == 0) &&
+		    strstr(words[k], "unreadable") != NULL)
+			return true;
+	return false;
 }
 
 /* Moves the options without a value that precede the path to the end. */
@@ -184,14 +188,15 @@ pid_t import_begin(char **words, int *n)
 	convert[k++] = words[at];
 	if (*n > at + 1 && words[at + 1][0] != '-')
 		convert[k++] = words[at + 1];
-	uses_marks = is_sql_server(words[at]) && (is_quick || !is_verify);
+	uses_marks = is_quick || !is_verify;
 	if (uses_marks) {
 		convert[k++] = (char *)"--marks";
 		convert[k++] = (char *)(is_quick ? "quick" : is_full ? "full" : "sync");
 	}
 	if (!is_verify && !has_flag("--update", words, *n) && !has_flag("--senders", words, *n)) {
 		convert[k++] = (char *)"--survey";
-		convert[k++] = (char *)(has_flag("--sync", words, *n) ? "sync" : "import");
+		convert[k++] = (char *)(!has_flag("--sync", words, *n) ? "import"
+			: accepts_unreadable(words, *n) ? "partial" : "sync");
 	}
 	if ((estimate = memfd_create("estimate", 0)) >= 0) {
 		snprintf(number, sizeof number, "%d", estimate);

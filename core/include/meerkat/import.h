@@ -16,6 +16,7 @@
 MK_BEGIN_DECLS
 
 struct mk_cmd;
+struct mk_table;
 
 /* The user's keys, in the job's arena. They are empty if no credential source reveals them. */
 MK_API int mk_account_keys(struct mk_store *st, const struct mk_jid *user, struct mk_str *value_out);
@@ -46,6 +47,10 @@ MK_API int mk_account_replace_password(struct mk_store *st, const struct mk_jid 
  */
 MK_API int mk_account_prepare(struct mk_store *st, const struct mk_jid *user);
 MK_API void mk_account_created(struct mk_store *st, const struct mk_jid *user);
+
+/* A table that a running plugin or the core declares, or NULL. *is_ordered_out: whether mk_scan gives its
+ * partitions in key order. Since 1.73. */
+MK_API const struct mk_table *mk_table_by_name(const char *name, bool *is_ordered_out);
 
 /* mk_account_suspend for an account that need not exist yet. */
 MK_API int mk_suspended_put(struct mk_store *st, const struct mk_jid *user, const char *reason);

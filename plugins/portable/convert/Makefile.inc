@@ -24,6 +24,9 @@ meerkat_convert_SOURCES += plugins/portable/convert/archives.c plugins/portable/
 meerkat_convert_SOURCES += plugins/portable/convert/riak.c $(riak_client)
 meerkat_convert_SOURCES += plugins/portable/convert/holders.c plugins/portable/convert/survey.c \
 	plugins/portable/convert/survey.h
+meerkat_convert_SOURCES += plugins/portable/convert/changes.c plugins/portable/convert/changes.h \
+	plugins/portable/convert/temp.c plugins/portable/convert/unreadable.c \
+	plugins/portable/convert/unreadable.h
 # The readers of remote databases share their protocol code with the backends in storage/.
 meerkat_convert_CPPFLAGS = $(CORE_CPPFLAGS) -I$(srcdir)
 meerkat_convert_CFLAGS = $(CORE_CFLAGS) $(ARCHIVE_CFLAGS) $(SQLITE_CFLAGS) $(ZLIB_CFLAGS)
@@ -62,7 +65,8 @@ meerkat_convert_SOURCES += plugins/portable/convert/app_state.c
 # What out.c needs.
 convert_output = $(portable_handle) plugins/portable/convert/out.c plugins/portable/convert/order.c \
 	plugins/portable/convert/uploads.c plugins/portable/convert/groups.c plugins/portable/convert/marks.c \
-	plugins/portable/convert/progress.c plugins/portable/convert/survey.c
+	plugins/portable/convert/progress.c plugins/portable/convert/survey.c \
+	plugins/portable/convert/changes.c plugins/portable/convert/temp.c
 
 EXTRA_DIST += plugins/portable/convert/term_fuzz.seeds
 fuzz_programs += plugins/portable/convert/term_fuzz

@@ -5,6 +5,7 @@
 
 #include <stdlib.h>
 
+#include "changes.h"
 #include "base/ban.h"
 
 #define NS_SMART "esl:xmpp:smart-markers:0"
@@ -104,6 +105,7 @@ void put_domains(struct rows *r)
 		mk_elem_set(e, "jid", r->col[0]);
 		mk_elem_set(e, "type", *r->col[2] != '\0' ? r->col[2] : NULL);
 		mk_elem_set(e, MK_PORTABLE_CREATED, *r->col[5] != '\0' ? r->col[5] : NULL);
+		changes_note_domain(r->col[0], r->col[5]);
 		/* A domain whose removal has begun comes disabled, too. */
 		mk_elem_set(e, "disabled", mk_streq(r->col[3], "1") ? NULL : "true");
 		mk_portable_open(out, e);

@@ -4,13 +4,15 @@
  * A first query jumps through the index, and gives the newest key of each archive. If that is the mark, the
  * archive needs no more. The new rows of the others are read twice: first to see whether the marked row still
  * exists and which older rows they retract, and then together with those. If the marked row is gone, the
- * archive may be another one, so all of it is read.
+ * archive may be another one, so all of it is read. The list of archives is in a temporary file.
  */
 #include "archives.h"
 
 #include <stdlib.h>
+#include <unistd.h>
 
 #include "marks.h"
+#include "survey.h"
 #include "base/ban.h"
 
 #define MAX_TABLES 2
@@ -19,11 +21,25 @@
 #define FEW_ARCHIVES 4
 #define RETRACTED_BYTES (256u << 10) /* of one archive; with more, all of it is read */
 
+/* In the file, its domain, its name and the condition for its rows follow, each with a 0 behind it. */
 struct archive {
-	char *host, *name;
-	const char *condition; /* for its rows */
 	int64_t newest;
-	struct mark *mark; /* or NULL */
+	struct mark mark;
+	size_t bytes; /* of those texts */
+};
+
+/* A place in the list, and the archive that is there. */
+struct place {
+	int64_t at, next;
+	struct archive a;
+	struct mk_buf texts;
+	char *host, *name, *condition;
+};
+
+/* The SQL conditions, one in a line, for the older rows of an archive that are read too. */
+struct retracted {
+	struct mk_map_item item;
+	struct mk_buf conditions;
 };
 
 enum need { CHECK, NEW_ROWS, ALL_ROWS };
@@ -31,15 +47,17 @@ enum need { CHECK, NEW_ROWS, ALL_ROWS };
 /* A query for some of the archives that have the same need. */
 struct batch {
 	struct rows rows;
-	size_t end; /* the first archive behind them */
+	int64_t end; /* the first archive behind them */
 	unsigned size, used;
 };
 
 static struct reader {
 	struct archive_table t;
 	struct rows *list;
-	struct archive *v;
-	size_t n, at; /* at: the row of list */
+	int file;
+	int64_t size;
+	struct place shown; /* the row of list */
+	struct mk_map retracted;
 	struct batch new_rows, all_rows;
 } readers[MAX_TABLES];
 static unsigned readers_n;
@@ -103,32 +121,66 @@ static void list_archives(struct reader *d)
 	const struct archive_table *t = &d->t;
 	const char *key = mk_arena_printf(texts, "x.%s", t->key);
 	struct rows r = { 0 };
-	struct mk_buf all = { 0 }, condition = { 0 };
+	struct mk_buf b = { 0 };
 
 	select_rows(&r, t, mk_arena_printf(texts, "%s, %s", key, owner_columns(t, "x", "")), newest_rows(t),
 		t->where != NULL ? t->where : "1 = 1", key);
-	for (; !r.is_over; rows_next(&r), d->n++) {
+	for (; !r.is_over; rows_next(&r)) {
 		struct mk_arena *a = mk_arena_new();
+		struct archive one = { .newest = strtoll(r.col[2], NULL, 10) };
 
-		mk_buf_clear(&condition);
+		if (!t->has_no_marks)
+			one.mark = mark_of(r.col[0], r.col[1]);
+		if (one.mark.key != 0 && one.mark.key == one.newest)
+			mark_set_valid(r.col[0], r.col[1], true);
+		mk_buf_clear(&b);
+		mk_buf_add(&b, &one, sizeof one);
+		mk_buf_printf(&b, "%s%c%s%c", r.col[0], 0, r.col[1], 0);
 		for (unsigned k = 0; t->owner[k] != NULL; k++) {
 			const char *value = r.col[3 + k];
 
-			mk_buf_printf(&condition, "%sx.%s = %s", k != 0 ? " AND " : "", t->owner[k],
+			mk_buf_printf(&b, "%sx.%s = %s", k != 0 ? " AND " : "", t->owner[k],
 				t->is_numbered ? mk_arena_printf(a, "%lld", strtoll(value, NULL, 10))
 					       : sql_text(a, value));
 		}
-		const struct archive one = { mk_arena_strdup(texts, r.col[0]),
-			mk_arena_strdup(texts, r.col[1]), mk_arena_strdup(texts, mk_buf_z(&condition)),
-			strtoll(r.col[2], NULL, 10), t->has_no_marks ? NULL : mark_of(r.col[0], r.col[1]) };
-
-		if (one.mark != NULL && one.mark->key == one.newest)
-			one.mark->is_valid = true;
-		mk_buf_add(&all, &one, sizeof one);
+		mk_buf_addc(&b, '\0');
+		one.bytes = b.n - sizeof one;
+		memcpy(b.p, &one, sizeof one);
+		temp_write(d->file, b.p, b.n, d->size);
+		d->size += (int64_t)b.n;
 		mk_arena_free(&a);
 	}
-	d->v = (struct archive *)all.p;
-	mk_buf_free(&condition);
+	mk_buf_free(&b);
+}
+
+/* Moves to p->next. False at the end of the list. */
+static bool advance(const struct reader *d, struct place *p)
+{
+	if ((p->at = p->next) == d->size)
+		return false;
+	temp_read(d->file, &p->a, sizeof p->a, p->at);
+	p->host = mk_buf_need(&p->texts, p->a.bytes);
+	temp_read(d->file, p->host, p->a.bytes, p->at + (int64_t)sizeof p->a);
+	p->name = p->host + strlen(p->host) + 1;
+	p->condition = p->name + strlen(p->name) + 1;
+	p->next += (int64_t)(sizeof p->a + p->a.bytes);
+	return true;
+}
+
+/* NULL if it has none, and they are not to be added. */
+static struct mk_buf *retracted_of(struct reader *d, const char *host, const char *name, bool adds)
+{
+	struct mk_buf address = { 0 };
+
+	mk_buf_printf(&address, "%s@%s", name, host);
+	struct retracted *r = MK_MAP_GET(&d->retracted, mk_strz(mk_buf_z(&address)), struct retracted, item);
+
+	if (r == NULL && adds) {
+		r = mk_arena_alloc(texts, sizeof *r);
+		mk_map_add(&d->retracted, &r->item, mk_strz(mk_arena_strdup(texts, mk_buf_z(&address))));
+	}
+	mk_buf_free(&address);
+	return r != NULL ? &r->conditions : NULL;
 }
 
 /* ---- batches ---- */
@@ -144,38 +196,44 @@ static bool is_same_domain(const char *address, const char *host)
 	return is;
 }
 
-static bool has_new_rows(const struct archive *a)
+/* It shows whether the server still has the archive, unless a digest does. */
+static bool needs_marked_row(const struct archive_table *t, const struct mark *m)
 {
-	return a->mark != NULL && a->newest > a->mark->key;
+	return t->needs_marked_row || (survey_is_running() && !t->has_signs) ||
+		(*m->digest == '\0' && (marks_use == MARKS_QUICK || marks_secret() != NULL));
 }
 
-static bool needs(const struct archive_table *t, const struct archive *a, enum need need)
+static bool needs(const struct archive_table *t, const struct place *p, enum need need)
 {
-	const bool is_valid = a->mark != NULL && a->mark->is_valid;
-	bool is = has_new_rows(a);
+	const struct mark *m = &p->a.mark;
+	bool is = m->key != 0 && p->a.newest > m->key;
 
-	if (t->has_signs)
+	if (t->has_signs && !survey_needs_document())
 		return false;
+	const bool is_valid = m->key != 0 &&
+		(p->a.newest == m->key || (need != CHECK && mark_of(p->host, p->name).is_valid));
+
 	if (need == ALL_ROWS)
 		is = !is_valid;
 	else if (need == NEW_ROWS)
-		is = is_valid && (is || t->needs_marked_row || marks_use == MARKS_QUICK);
-	return is && (t->only == NULL || is_same_domain(t->only, a->host));
+		is = is_valid && (is || needs_marked_row(t, m));
+	return is && (t->only == NULL || is_same_domain(t->only, p->host));
 }
 
-static void add_conditions(struct mk_buf *where, const struct archive_table *t, const struct archive *a,
-	enum need need)
+static void add_conditions(struct mk_buf *where, struct reader *d, const struct place *p, enum need need)
 {
-	mk_buf_printf(where, "%s(%s", where->n != 0 ? " OR " : "", a->condition);
+	struct mk_buf *retracted = need == NEW_ROWS ? retracted_of(d, p->host, p->name, false) : NULL;
+
+	mk_buf_printf(where, "%s(%s", where->n != 0 ? " OR " : "", p->condition);
 	/* If PostgreSQL saw that the key is an old one, it might choose an index without that column. */
 	if (need != ALL_ROWS)
-		mk_buf_printf(where, " AND x.%s >= (%s%lld)", t->key, sql_is_pgsql() ? "SELECT " : "",
-			(long long)a->mark->key);
+		mk_buf_printf(where, " AND x.%s >= (%s%lld)", d->t.key, sql_is_pgsql() ? "SELECT " : "",
+			(long long)p->a.mark.key);
 	mk_buf_addc(where, ')');
-	for (const char *c = need == NEW_ROWS ? mk_buf_z(&a->mark->retracted) : ""; *c != '\0';) {
+	for (const char *c = retracted != NULL ? mk_buf_z(retracted) : ""; *c != '\0';) {
 		const int n = (int)strcspn(c, "\n");
 
-		mk_buf_printf(where, " OR (%s AND %.*s)", a->condition, n, c);
+		mk_buf_printf(where, " OR (%s AND %.*s)", p->condition, n, c);
 		c += n + 1;
 	}
 }
@@ -186,47 +244,56 @@ static void drain(struct rows *r)
 		rows_next(r);
 }
 
-static bool is_named(const struct archive *a, const char *host, const char *name)
-{
-	return strcmp(a->host, host) == 0 && strcmp(a->name, name) == 0;
-}
-
 /* Asks for the next `size` archives with this need, from the one at `first`. A name may have several, such as
  * a room whose rows are under two of ejabberd's domains; these stay together. */
-static void batch_start(struct reader *d, struct batch *b, size_t first, enum need need, unsigned size)
+static void batch_start(struct reader *d, struct batch *b, int64_t first, enum need need, unsigned size)
 {
-	struct mk_buf where = { 0 };
+	struct mk_buf where = { 0 }, last = { 0 };
+	struct place p = { .next = first };
 
 	drain(&b->rows);
 	b->size = b->used = 0;
-	for (b->end = first; b->end < d->n; b->end++) {
-		const struct archive *a = &d->v[b->end];
+	while (advance(d, &p)) {
+		const struct mk_str owner = { p.host, (size_t)(p.condition - p.host) };
 
-		if ((b->size >= size || where.n >= QUERY_BYTES) && !is_named(a - 1, a->host, a->name))
+		if ((b->size >= size || where.n >= QUERY_BYTES) &&
+			!mk_str_eq(owner, (struct mk_str){ last.p, last.n }))
 			break;
-		if (needs(&d->t, a, need)) {
-			add_conditions(&where, &d->t, a, need);
+		if (needs(&d->t, &p, need)) {
+			add_conditions(&where, d, &p, need);
 			b->size++;
 		}
+		mk_buf_clear(&last);
+		mk_buf_add(&last, owner.p, owner.n);
 	}
+	b->end = p.at;
 	if (b->size != 0)
 		select_rows(&b->rows, &d->t, d->t.values, d->t.table, mk_buf_z(&where), d->t.order);
+	mk_buf_free(&p.texts);
+	mk_buf_free(&last);
 	mk_buf_free(&where);
 }
 
-static void check_row(const struct archive_table *t, const struct rows *r)
+static void check_row(struct reader *d, const struct rows *r)
 {
-	struct mark *m = mark_of(r->col[0], r->col[1]);
+	const struct mark m = mark_of(r->col[0], r->col[1]);
+	struct mk_buf *retracted = retracted_of(d, r->col[0], r->col[1], false);
 
-	if (m == NULL || m->retracted.n > RETRACTED_BYTES)
+	if (m.key == 0 || (retracted != NULL && retracted->n > RETRACTED_BYTES))
 		return;
+	if (strtoll(r->col[2], NULL, 10) == m.key) {
+		mark_set_valid(r->col[0], r->col[1], true);
+		return;
+	}
 	struct mk_arena *a = mk_arena_new();
-	const bool is_marked = strtoll(r->col[2], NULL, 10) == m->key;
-	const char *condition = !is_marked && t->changes != NULL ? t->changes(a, r) : NULL;
+	const char *condition = d->t.changes != NULL ? d->t.changes(a, r) : NULL;
 
-	if (condition != NULL)
-		mk_buf_printf(&m->retracted, "%s\n", condition);
-	m->is_valid = (m->is_valid || is_marked) && m->retracted.n <= RETRACTED_BYTES;
+	if (condition != NULL) {
+		retracted = retracted_of(d, r->col[0], r->col[1], true);
+		mk_buf_printf(retracted, "%s\n", condition);
+		if (retracted->n > RETRACTED_BYTES)
+			mark_set_valid(r->col[0], r->col[1], false);
+	}
 	mk_arena_free(&a);
 }
 
@@ -234,9 +301,9 @@ static void check_new_rows(struct reader *d)
 {
 	/* Damaged rows are counted when they are read again. */
 	out_counts_left(false);
-	for (struct batch b = { .rows.is_over = true }; b.end < d->n;)
+	for (struct batch b = { .rows.is_over = true }; b.end < d->size;)
 		for (batch_start(d, &b, b.end, CHECK, QUERY_ARCHIVES); !b.rows.is_over; rows_next(&b.rows))
-			check_row(&d->t, &b.rows);
+			check_row(d, &b.rows);
 	out_counts_left(true);
 }
 
@@ -250,21 +317,13 @@ static struct reader *reader_of(const struct rows *list)
 	return NULL;
 }
 
-static void show_archive(const struct reader *d)
-{
-	d->list->is_over = d->at == d->n;
-	if (d->list->is_over)
-		return;
-	d->list->col[0] = d->v[d->at].host;
-	d->list->col[1] = d->v[d->at].name;
-}
-
 static void next_archive(struct rows *list)
 {
 	struct reader *d = reader_of(list);
 
-	d->at++;
-	show_archive(d);
+	list->is_over = !advance(d, &d->shown);
+	list->col[0] = d->shown.host;
+	list->col[1] = d->shown.name;
 }
 
 void archives_open(struct rows *r, const struct archive_table *t)
@@ -276,12 +335,13 @@ void archives_open(struct rows *r, const struct archive_table *t)
 		texts = mk_arena_new();
 	*d = (struct reader){ .t = *t,
 		.list = r,
+		.file = temp_open(),
 		.new_rows.rows.is_over = true,
 		.all_rows.rows.is_over = true };
 	list_archives(d);
 	check_new_rows(d);
 	*r = (struct rows){ .fetch = next_archive };
-	show_archive(d);
+	next_archive(r);
 }
 
 /* Archives that belong to no account have no mark, and nobody asks for them. So a batch of whole archives
@@ -299,13 +359,13 @@ struct rows *archive_rows(struct rows *r, const char *host, const char *name)
 	struct rows *found = r;
 
 	for (; d != NULL && rows_of(r, host, name); rows_next(r)) {
-		const bool is_whole = needs(&d->t, &d->v[d->at], ALL_ROWS);
+		const bool is_whole = needs(&d->t, &d->shown, ALL_ROWS);
 		struct batch *b = is_whole ? &d->all_rows : &d->new_rows;
 
-		if (!is_whole && !needs(&d->t, &d->v[d->at], NEW_ROWS))
+		if (!is_whole && !needs(&d->t, &d->shown, NEW_ROWS))
 			continue;
-		if (d->at >= b->end)
-			batch_start(d, b, d->at, is_whole ? ALL_ROWS : NEW_ROWS,
+		if (d->shown.at >= b->end)
+			batch_start(d, b, d->shown.at, is_whole ? ALL_ROWS : NEW_ROWS,
 				is_whole ? next_size(b) : QUERY_ARCHIVES);
 		b->used++;
 		found = &b->rows;
@@ -320,7 +380,11 @@ void archives_end(void)
 
 		drain(&d->new_rows.rows);
 		drain(&d->all_rows.rows);
-		mk_free(d->v);
+		MK_MAP_EACH(n, &d->retracted)
+			mk_buf_free(&MK_CONTAINER(n, struct retracted, item.node)->conditions);
+		mk_map_fini(&d->retracted);
+		mk_buf_free(&d->shown.texts);
+		close(d->file);
 	}
 	mk_arena_free(&texts);
 }

@@ -8,7 +8,7 @@
 
 /* In all expressions, x is the row. */
 struct archive_table {
-	bool has_signs; /* in a survey: holders.c gives the times of its ends, so no rows are read */
+	bool has_signs; /* in a survey: holders.c gives the times of its ends, so the survey needs no rows */
 	const char *table;
 	/* The columns of an index: those that tell whose row it is, up to a NULL; and then a time. */
 	const char *owner[4], *key;

@@ -25,6 +25,12 @@ void out_begin(void);
 void out_source(const char *source, const char *lacks);
 /* Before out_source: MK_PORTABLE_OLDEST_OF_ALL. */
 void out_oldest(int64_t wall_ms);
+/* The account or room that is open, or comes next, has a file that can't be read. */
+void out_damaged(void);
+/* Before both: adds words to MK_PORTABLE_UNREAD. */
+void out_unread(const char *lost);
+/* Writes to standard output at once. */
+void out_write(const char *p, size_t n);
 /* For a source whose accounts come in any order: they are sorted, 60 MB at a time (order.h). */
 void out_sort(void);
 void out_end(void);
@@ -54,6 +60,13 @@ void out_counts_left(bool counts);
 /* Whether it can be the name of an element or an attribute. */
 bool name_ok(const char *z);
 _Noreturn void fail(const char *fmt, ...) __attribute__((format(printf, 1, 2)));
+
+/* ---- temp.c: temporary files; these call fail ---------------------------------------------- */
+
+int temp_open(void);
+/* Returns n, or less at the end of the file. */
+size_t temp_read(int fd, void *p, size_t n, int64_t offset);
+void temp_write(int fd, const void *p, size_t n, int64_t offset);
 
 /* ---- room.c ------------------------------------------------------------------------------ */
 
@@ -178,6 +191,7 @@ struct rows {
 	char *line, *col[COLUMNS];     /* the first two: domain and user, or room */
 	size_t cap;
 	const char *error;             /* if the program fails                  */
+	const struct source_part *part;        /* for survey_blame then, or NULL */
 	bool is_over;
 	bool has_order;                /* the third column is only a sort key */
 	void (*fetch)(struct rows *r); /* sqlite.c: reads from statement, and not from a program */

@@ -16,6 +16,8 @@
 
 #include <meerkat/document.h>
 #include <meerkat/escape.h>
+
+#include "survey.h"
 #include "base/ban.h"
 
 #define NS_XINCLUDE "http://www.w3.org/2001/XInclude"
@@ -95,6 +97,22 @@ static void copy_part(struct file *f, struct mk_elem *shown)
 
 static void convert_file(const char *path, unsigned includes);
 
+/* One of several files. */
+static void convert_part(const char *path, unsigned includes)
+{
+	const struct source_part part = { path, "accounts rooms" };
+
+	/* Without a file that lies within an account, the account would look emptied. */
+	if (out->open != 0) {
+		convert_file(path, includes);
+	} else if (!survey_skips(path)) {
+		const struct source_part *outer = survey_blame(&part);
+
+		convert_file(path, includes);
+		survey_blame(outer);
+	}
+}
+
 char *uri_decoded(const char *uri)
 {
 	char *s = mk_strdup(uri);
@@ -133,7 +151,7 @@ static void include(struct file *f, const struct mk_elem *e)
 		fail("%s: too many files lead to each other", f->path);
 	warn_if_ejabberd(name);
 	mk_buf_printf(&path, "%s%s", f->folder, name);
-	convert_file(mk_buf_z(&path), f->includes + 1);
+	convert_part(mk_buf_z(&path), f->includes + 1);
 	mk_buf_free(&path);
 	mk_free(name);
 }
@@ -282,7 +300,7 @@ bool convert_documents(const char *folder)
 		struct mk_buf path = { 0 };
 		mk_buf_printf(&path, "%s/%s", folder, found[k]->d_name);
 		if (is_main(mk_buf_z(&path))) {
-			convert_document(mk_buf_z(&path), NULL);
+			convert_part(mk_buf_z(&path), 0);
 			any = true;
 		}
 		mk_buf_free(&path);

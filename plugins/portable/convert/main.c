@@ -59,7 +59,8 @@ static void use_marks(const char *how)
 
 static void use_survey(const char *how)
 {
-	survey_use = mk_streq(how, "sync") ? SURVEY_SYNC : SURVEY_IMPORT;
+	survey_use = mk_streq(how, "sync") ? SURVEY_SYNC : mk_streq(how, "partial") ? SURVEY_PARTIAL
+		: SURVEY_IMPORT;
 }
 
 int main(int argc, char **argv)
@@ -97,6 +98,7 @@ int main(int argc, char **argv)
 	}
 	if (strcmp(argv[1], "-") != 0 && stat(argv[1], &st) < 0)
 		fail("%s: %s", argv[1], strerror(errno));
+	marks_begin(NULL);
 	/* A pipe can be read only once. */
 	if (S_ISREG(st.st_mode) || S_ISDIR(st.st_mode))
 		survey_begin();

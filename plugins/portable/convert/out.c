@@ -11,6 +11,7 @@
 #include <meerkat/io.h>
 
 #include "xml/chars.h"
+#include "changes.h"
 #include "groups.h"
 #include "marks.h"
 #include "order.h"
@@ -20,6 +21,7 @@
 
 #define OUT_BYTES  (64u << 10)
 #define SORT_BYTES (60u << 20)
+#define HELD_BYTES (16u << 20)         /* a larger account is always sent       */
 #define UNSORTED   SIZE_MAX
 
 static struct mk_buf text;
@@ -28,9 +30,10 @@ static const char *account;            /* that is open; NULL also for a room    
 static size_t account_begin = UNSORTED;        /* in text                       */
 static size_t root_end;                /* in text, until more is written        */
 static size_t root_size;               /* until it is written                   */
-static bool sorts;
+static size_t held_begin;              /* in text, of an account that may be unchanged */
+static bool is_held, is_damaged, sorts;
 
-static void write_bytes(const char *p, size_t n)
+void out_write(const char *p, size_t n)
 {
 	if (mk_write_fully(STDOUT_FILENO, p, n, MK_NO_OFFSET) == 0)
 		return;
@@ -42,16 +45,19 @@ static void write_bytes(const char *p, size_t n)
 
 static void write_text(const char *p, size_t n)
 {
-	if (survey_is_running())
+	if (survey_is_running()) {
+		survey_keep(p, n, root_size);
+		root_size = 0;
 		return;
+	}
 	if (root_size != 0 && n >= root_size) {
-		write_bytes(p, root_size);
-		survey_write(write_bytes);
+		out_write(p, root_size);
+		survey_write();
 		p += root_size;
 		n -= root_size;
 		root_size = 0;
 	}
-	write_bytes(p, n);
+	out_write(p, n);
 }
 
 static void write_all(void)
@@ -59,6 +65,7 @@ static void write_all(void)
 	order_write((struct mk_str){ text.p, text.n }, write_text);
 	account_begin = UNSORTED;
 	text.n = root_end = 0;
+	is_held = false;
 }
 
 void out_sort(void) { sorts = true; }
@@ -74,7 +81,7 @@ void fail(const char *fmt, ...)
 	fprintf(stderr, "meerkat-convert: %s\n", mk_buf_z(&why));
 	mk_buf_free(&why);
 	/* The accounts before the error can be imported. */
-	if (text.n >= OUT_BYTES)
+	if (!survey_is_running() && (text.n >= OUT_BYTES || survey_use == SURVEY_PARTIAL))
 		write_all();
 	exit(1);
 }
@@ -84,18 +91,50 @@ bool name_ok(const char *z)
 	return z != NULL && mk_xml_is_ncname(z);
 }
 
-static bool flush(struct mk_portable *)
+static void write_if_full(void)
 {
-	if (text.n >= (sorts ? SORT_BYTES : OUT_BYTES))
+	if (text.n >= (sorts ? SORT_BYTES : OUT_BYTES) && (!is_held || text.n - held_begin >= HELD_BYTES))
 		write_all();
-	return true;
 }
 
-static struct mk_portable portable = HANDLE(.out = &text, .ns = { NS_PIE }, .flush = flush);
+/* What depends on how much of an archive is read can't be in a digest. */
+static bool is_digested(const struct mk_portable *p, const struct mk_elem *e)
+{
+	if (mk_streq(p->name[p->open], "archive"))
+		return !marks_take_row();
+	return p->open != 1 || !(mk_elem_is(e, "mark", MK_PORTABLE_NS_ACCOUNT) ||
+		(mk_elem_is(e, "archive", NS_PIE "#mam") && mk_elem_first(e) == NULL));
+}
+
+static void write_with(void (*op)(struct mk_portable *p, const struct mk_elem *e), struct mk_portable *p,
+	const struct mk_elem *e)
+{
+	const size_t begin = text.n;
+	const bool counts = is_digested(p, e);
+
+	if (survey_is_running())
+		survey_count(p->name[p->open], e);
+	if (op == part_ops.open || survey_needs_document())
+		op(p, e);
+	if (counts && text.n != begin)
+		changes_add((struct mk_str){ text.p + begin, text.n - begin });
+	write_if_full();
+}
+
+static void put_element(struct mk_portable *p, const struct mk_elem *e) { write_with(part_ops.put, p, e); }
+static void open_element(struct mk_portable *p, const struct mk_elem *e) { write_with(part_ops.open, p, e); }
+/* write_with needs the text to stay in place. */
+static bool flush(struct mk_portable *) { return true; }
+
+static struct mk_portable_ops ops;
+static struct mk_portable portable = { .ops = &ops, .out = &text, .ns = { NS_PIE }, .flush = flush };
 struct mk_portable *out = &portable;
 
 void out_begin(void)
 {
+	ops = part_ops;
+	ops.put = put_element;
+	ops.open = open_element;
 	MK_BUF_LIT(&text, "<?xml version='1.0' encoding='UTF-8'?>\n<server-data xmlns='" NS_PIE "'>\n");
 	root_size = root_end = text.n;
 }
@@ -109,6 +148,17 @@ static void add_to_root(const char *name, const char *value)
 	mk_escape_attr(&text, value, strlen(value));
 	MK_BUF_LIT(&text, "'>\n");
 	root_size = text.n;
+}
+
+void out_unread(const char *lost)
+{
+	static struct mk_buf all;
+
+	mk_buf_printf(&all, "%s ", lost);
+	mk_buf_clear(&text);
+	out_begin();
+	add_to_root(MK_PORTABLE_UNREAD, mk_buf_z(&all));
+	root_end = text.n;
 }
 
 void out_oldest(int64_t wall_ms)
@@ -127,6 +177,8 @@ void out_source(const char *source, const char *lacks)
 		return;
 	add_to_root(MK_PORTABLE_SOURCE, source);
 	add_to_root(MK_PORTABLE_LACKS, lacks);
+	changes_depend_on(source != NULL ? source : "");
+	changes_depend_on(lacks != NULL ? lacks : "");
 }
 
 static void host_end(void)
@@ -169,11 +221,18 @@ void out_user(const struct mk_elem *tag)
 		: UNSORTED;
 	if (survey_is_running())
 		survey_open(tag, host);
+	held_begin = text.n;
+	is_held = changes_open(tag, host);
 	mk_portable_open(&portable, tag);
 }
 
+void out_damaged(void) { is_damaged = survey_use >= SURVEY_SYNC; }
+
 void out_user_end(void)
 {
+	if (is_damaged)
+		mk_portable_put(out, mk_elem_new(portable.arena, "damaged", MK_PORTABLE_NS_ACCOUNT));
+	is_damaged = false;
 	if (account != NULL) {
 		uploads_of_account(account, host);
 		groups_of_account(account, host);
@@ -182,11 +241,20 @@ void out_user_end(void)
 	marks_put();
 	if (survey_is_running())
 		survey_close();
-	mk_portable_close(&portable);
+	const struct mk_elem *stand_in = changes_close();
+
+	marks_close();
+	part_ops.close(&portable);
+	if (stand_in != NULL && is_held) {
+		text.n = held_begin;
+		part_ops.put(&portable, stand_in);
+	}
+	is_held = false;
 	MK_BUF_LIT(&text, "\n");
 	if (account_begin != UNSORTED)
 		order_add(account, account_begin, text.n);
 	mk_arena_free(&portable.arena);
+	write_if_full();
 }
 
 void set_password(struct mk_elem *tag, const char *password)
@@ -279,8 +347,6 @@ void out_end(void)
 {
 	uploads_end();
 	groups_end();
-	if (survey_is_running())
-		survey_end();
 	host_end();
 	MK_BUF_LIT(&text, "</server-data>\n");
 	write_all();
@@ -292,4 +358,6 @@ void out_end(void)
 		mk_free(r);
 	}
 	reasons = NULL;
+	if (survey_is_running())
+		survey_end();
 }

@@ -183,10 +183,12 @@ static void load_from_marks(bool of_archives)
 	struct rows list;
 
 	for (archives_open(&list, &t); !list.is_over;) {
-		const char *host = list.col[0], *name = list.col[1];
+		char *host = mk_strdup(list.col[0]), *name = mk_strdup(list.col[1]);
 
 		for (struct rows *r = archive_rows(&list, host, name); rows_of(r, host, name); rows_next(r))
 			insert_item(r);
+		mk_free(host);
+		mk_free(name);
 	}
 	archives_end();
 }

@@ -183,6 +183,7 @@ static unsigned read_file(const char *store, const char *user, bool is_list, sto
 	if (r < 0) {
 		fprintf(stderr, "%s is damaged: what is behind the damage is left out\n", path);
 		report_store(names, 1, "ends of damaged files", store);
+		out_damaged();
 	}
 	if (fd >= 0)
 		close(fd);

@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "base/file.h"
+#include "marks.h"
 #include "survey.h"
 #include "base/ban.h"
 
@@ -196,6 +197,7 @@ bool convert_remote(const char *url)
 	struct mk_arena *a = mk_arena_new();
 
 	parse(a, reader, mk_arena_strdup(a, url + n + 3), &r);
+	marks_begin(NULL);
 	survey_begin();
 	out_source(reader->scheme, NULL);
 	sorted_begin();

@@ -17,6 +17,7 @@
 #include <meerkat/array.h>
 #include <meerkat/io.h>
 
+#include "survey.h"
 #include "base/ban.h"
 
 const char *rows_domain = "";
@@ -54,8 +55,10 @@ static void read_line(struct rows *r)
 		free(r->line);
 		r->line = NULL;
 		r->cap = 0;
-		if (waitpid(r->pid, &status, 0) < 0 || status != 0)
+		if (waitpid(r->pid, &status, 0) < 0 || status != 0) {
+			survey_blame(r->part);
 			fail("%s", r->error);
+		}
 	}
 	if (n < 0)
 		return;

@@ -6,6 +6,7 @@
  */
 #include "convert.h"
 
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -15,8 +16,10 @@
 #include "marks.h"
 #include "progress.h"
 #include "sqlite.h"
-#include "survey.h"
+#include "unreadable.h"
 #include "base/ban.h"
+
+#define PROBES_BYTES (64u << 10)       /* an argument of a program is limited   */
 
 /* The differences between the SQL dialects, as format strings that take an expression. */
 struct dialect {
@@ -33,9 +36,11 @@ struct dialect {
 #define LISTED(schema) "information_schema.tables WHERE table_type = 'BASE TABLE' AND table_schema = " schema
 /* information_schema hides a table that the role may not read, which would then pass for absent. */
 #define PGSQL_COLUMNS "(SELECT relname table_name, attname column_name, " \
+	"CASE WHEN attnum = 1 AND relkind = 'r' AND relpages = 0 AND has_table_privilege(t.oid, 'SELECT') " \
+	"THEN 'unused ' ELSE '' END || " \
 	"format_type(atttypid, NULL) data_type FROM pg_class t JOIN pg_attribute ON attrelid = t.oid " \
 	"JOIN pg_namespace s ON s.oid = relnamespace WHERE relkind IN ('r', 'p', 'v', 'f') AND attnum > 0 " \
-	"AND NOT attisdropped AND nspname = ANY (current_schemas(false))) c"
+	"AND NOT attisdropped AND pg_table_is_visible(t.oid) AND nspname = ANY (current_schemas(false))) c"
 #define SQLITE_TABLES "(SELECT name table_name FROM sqlite_master WHERE type = 'table' " \
 	"AND name NOT GLOB 'sqlite_*')"
 static const struct dialect pgsql = {
@@ -67,6 +72,7 @@ static const char *database[32];       /* the program and its arguments, before 
 static unsigned words;
 static struct mk_arena *forever;
 static const char *columns;            /* "TABLE.COLUMN" in lines; also with ":bytea" */
+static const char *empty = " ";        /* tables that are known to have no rows, a blank behind each */
 static const char *server;             /* the column with the domain, or NULL   */
 static const char *host_of_x;          /* the domain of table x in a query      */
 static const char *snapshot;           /* of PostgreSQL, in which queries read; or NULL */
@@ -143,6 +149,36 @@ static void use_mysql(const char *uri)
 	database[words++] = "--execute";
 }
 
+static bool is_debian_wrapper(const char *program)
+{
+	char *folders = mk_arena_strdup(forever, getenv("PATH") != NULL ? getenv("PATH") : "");
+	char path[PATH_MAX];
+
+	for (const char *folder; (folder = strsep(&folders, ":")) != NULL;)
+		if (realpath(mk_arena_printf(forever, "%s/%s", folder, program), path) != NULL)
+			return mk_streq(strrchr(path, '/'), "/pg_wrapper");
+	return false;
+}
+
+/* That script takes longer to start than most queries. So it is run once, to learn which program it starts,
+ * and with which settings. */
+static void skip_debian_wrapper(void)
+{
+	struct rows r = { 0 };
+
+	if (getenv("PGCLUSTER") != NULL || !is_debian_wrapper(database[0]))
+		return;
+	database[words] = "\\! readlink /proc/$PPID/exe; env | grep '^PG[A-Z]*='";
+	for (rows_run(&r, database, "the database can't be read", NULL); !r.is_over; rows_next(&r)) {
+		char *value = r.col[0];
+
+		if (mk_streq(strrchr(value, '/'), "/psql") && access(value, X_OK) == 0)
+			database[0] = mk_arena_strdup(forever, value);
+		else if (strchr(value, '=') != NULL && strsep(&value, "=") != NULL)
+			setenv(r.col[0], value, 0);
+	}
+}
+
 static void use_pgsql(const char *uri)
 {
 	sql = &pgsql;
@@ -150,22 +186,25 @@ static void use_pgsql(const char *uri)
 	for (const char *const *w = (const char *const []){ "psql", "-X", "-qAt", "-v", "ON_ERROR_STOP=1",
 		"-d", uri, "-c", NULL }; *w != NULL; w++)
 		database[words++] = *w;
+	skip_debian_wrapper();
 }
 
 /* ---- tables ----------------------------------------------------------------------------------- */
 
 /* A table may wait for hours until it is its turn, so the limits of the site's application are lifted. That
- * holds for this transaction only, because a pool may give the connection to others. It prints nothing. */
+ * holds for this transaction only, because a pool may give the connection to others. Compiling a query takes
+ * longer than it saves. It prints nothing. */
 static const char *begin_pgsql(bool by_index)
 {
 	return mk_arena_printf(forever, "BEGIN ISOLATION LEVEL REPEATABLE READ; %s"
 		"SELECT 1 WHERE (SELECT count(set_config(name, '0', true)) FROM pg_settings WHERE name IN "
 		"('statement_timeout', 'lock_timeout', 'idle_in_transaction_session_timeout', "
-		"'transaction_timeout'%s)) < 0;", snapshot != NULL ? as("SET TRANSACTION SNAPSHOT '%s'; ",
-		snapshot) : "", by_index ? ", 'enable_seqscan', 'jit'" : "");
+		"'transaction_timeout', 'jit'%s)) < 0;",
+		snapshot != NULL ? as("SET TRANSACTION SNAPSHOT '%s'; ", snapshot) : "",
+		by_index ? ", 'enable_seqscan'" : "");
 }
 
-static void query(struct rows *r, const char *select)
+static void query_part(struct rows *r, const char *select, const struct source_part *part)
 {
 	const char **word = database + words;
 
@@ -181,8 +220,11 @@ static void query(struct rows *r, const char *select)
 	}
 	*word++ = sql == &pgsql ? "COMMIT" : select;
 	*word = NULL;
+	r->part = part;
 	rows_run(r, database, "the database can't be read", NULL);
 }
+
+static void query(struct rows *r, const char *select) { query_part(r, select, part_of_query(select)); }
 
 /* Returns the input of the database's client. */
 static FILE *run_script(struct rows *r)
@@ -217,11 +259,12 @@ const char *sql_text(struct mk_arena *a, const char *text)
 	return text;
 }
 
-/* PostgreSQL overestimates how many rows are new. It would read the whole table, or compile the query. */
+/* PostgreSQL overestimates how many rows are new. It would read the whole table. */
 void sql_query_by_index(struct rows *r, const char *select)
 {
 	FILE *to = run_script(r);
 
+	r->part = part_of_query(select);
 	if (sql == &pgsql)
 		fprintf(to, "%s\nCOPY (%s) TO STDOUT;\nCOMMIT;\n", begin_pgsql(true), select);
 	else
@@ -239,6 +282,12 @@ static bool has(const char *column)
 		if (p[-1] == '\n' && p[n] == '\n')
 			return true;
 	return false;
+}
+
+/* text: begins with the name of a table. */
+static bool is_known_empty(const char *text)
+{
+	return strstr(empty, mk_arena_printf(forever, " %.*s ", (int)strcspn(text, " ."), text)) != NULL;
 }
 
 /* The rows of `table` ("NAME ALIAS") that meet a condition are not read, and are reported as `which`. */
@@ -264,7 +313,8 @@ static const char *joined(const char *table, const char *parent, const char *on)
 	return from;
 }
 
-/* Selects values from `from`, sorted by host, user, and then `order` (may be NULL). */
+/* Selects values from `from`, sorted by host, user, and then `order` (may be NULL). Rows that come in
+ * another order than last time change their owner's digest. */
 static void rows_from(struct rows *r, const char *host, const char *user, const char *values,
 	const char *from, const char *order)
 {
@@ -272,6 +322,8 @@ static void rows_from(struct rows *r, const char *host, const char *user, const 
 	MK_BUF_LIT(&asked, " FROM ");
 	mk_buf_addz(&asked, from);
 	mk_buf_addc(&asked, ' ');
+	if ((r->is_over = is_known_empty(from)))
+		return;
 	query(r, mk_arena_printf(forever, "SELECT %s, %s, %s FROM %s ORDER BY %s, %s%s%s", host, user, values,
 		from, as(sql->ordered, host), as(sql->ordered, user), order != NULL ? ", " : "",
 		order != NULL ? order : ""));
@@ -297,7 +349,7 @@ static const char *value_of(const char *select)
 
 static uint64_t count_rows(const char *table)
 {
-	return strtoull(value_of(as("count(*) FROM %s", table)), NULL, 10);
+	return is_known_empty(table) ? 0 : strtoull(value_of(as("count(*) FROM %s", table)), NULL, 10);
 }
 
 static bool is_empty(const char *table) { return count_rows(table) == 0; }
@@ -310,10 +362,22 @@ static const char *same_server(const char *other)
 
 /* ---- whose database it is --------------------------------------------------------------------- */
 
+/* A query costs a connection, and a site uses few of its tables. The statistics only tell where to look. */
+static void find_empty(struct mk_buf *probes)
+{
+	struct rows r = { .is_over = true };
+
+	if (probes->n != 0)
+		query(&r, mk_buf_z(probes));
+	for (; !r.is_over; rows_next(&r))
+		empty = mk_arena_printf(forever, "%s%s ", empty, r.col[1]);
+	mk_buf_free(probes);
+}
+
 static void look(void)
 {
 	struct rows r = { 0 };
-	struct mk_buf all = { 0 };
+	struct mk_buf all = { 0 }, probes = { 0 };
 
 	/* A user with rights only to single tables sees no others, and is refused this statement. */
 	if (sql == &mysql) {
@@ -328,9 +392,28 @@ static void look(void)
 	mk_buf_addc(&all, '\n');
 	for (; !r.is_over; rows_next(&r)) {
 		mk_buf_printf(&all, "%s\n", r.col[2]);
-		if (strcmp(r.col[3], "bytea") == 0)
+		if (strstr(r.col[3], "bytea") != NULL)
 			mk_buf_printf(&all, "%s:bytea\n", r.col[2]);
+		const char *table = strsep(&r.col[2], ".");
+
+		if (strncmp(r.col[3], "unused ", 7) == 0 && name_ok(table) && probes.n < PROBES_BYTES)
+			mk_buf_printf(&probes, "%sSELECT '', '%s' WHERE NOT EXISTS (SELECT 1 FROM \"%s\")",
+				probes.n != 0 ? " UNION ALL " : "", table, table);
 	}
+	find_empty(&probes);
+	columns = mk_arena_strdup(forever, mk_buf_z(&all));
+	mk_buf_free(&all);
+}
+
+/* From now on, the tables that the survey could not read count as absent. */
+static void hide_skipped(void)
+{
+	struct mk_buf all = { 0 };
+
+	mk_buf_addc(&all, '\n');
+	for (const char *line = columns + 1, *end; (end = strchr(line, '\n')) != NULL; line = end + 1)
+		if (!table_is_skipped(mk_arena_strndup(forever, line, strcspn(line, ".\n"))))
+			mk_buf_add(&all, line, (size_t)(end + 1 - line));
 	columns = mk_arena_strdup(forever, mk_buf_z(&all));
 	mk_buf_free(&all);
 }
@@ -343,7 +426,7 @@ static FILE *to_exporter;
 /* Others that speak PostgreSQL's protocol can't share one. */
 static void snapshot_begin(void)
 {
-	if (sql != &pgsql || survey_use != SURVEY_SYNC ||
+	if (sql != &pgsql || survey_use < SURVEY_SYNC ||
 	    strncmp(value_of("version()"), "PostgreSQL", 10) != 0)
 		return;
 	to_exporter = run_script(&exporter);
@@ -402,16 +485,16 @@ static void open_ejabberd_nodes(struct node_place at)
 		"(SELECT concat('[', %s, ']') FROM pubsub_node_option o WHERE o.nodeid = x.nodeid), "
 		"coalesce((SELECT min(s.jid) FROM pubsub_state s WHERE s.nodeid = x.nodeid "
 		"AND s.affiliation = 'o'), ''), x.parent",
-		as(sql->list, "concat('{', o.name, ',', o.val, '}')")), "pubsub_node x", NULL);
+		as(sql->list, "concat('{', o.name, ',', o.val, '}')")), "pubsub_node x", "3");
 	of_nodes(&at.t->items, at, "x.node, i.itemid, i.payload, i.publisher, i.modification",
 		joined("pubsub_item i", "pubsub_node x", "i.nodeid = x.nodeid"),
 		by_node("x.node", "i.modification"));
 	of_nodes(&at.t->affiliations, at, "x.node, s.jid, CASE s.affiliation "
 		"WHEN 'o' THEN 'owner' WHEN 'p' THEN 'publisher' WHEN 'u' THEN 'publish-only' "
 		"WHEN 'm' THEN 'member' WHEN 'c' THEN 'outcast' ELSE 'none' END",
-		joined("pubsub_state s", "pubsub_node x", "s.nodeid = x.nodeid"), NULL);
+		joined("pubsub_state s", "pubsub_node x", "s.nodeid = x.nodeid"), "3, 4");
 	of_nodes(&at.t->subscriptions, at, "x.node, s.jid, s.subscriptions",
-		joined("pubsub_state s", "pubsub_node x", "s.nodeid = x.nodeid"), NULL);
+		joined("pubsub_state s", "pubsub_node x", "s.nodeid = x.nodeid"), "3, 4");
 }
 
 static void open_older_nodes(struct node_place at)
@@ -420,7 +503,7 @@ static void open_older_nodes(struct node_place at)
 
 	of_nodes(&at.t->nodes, at, !has_people ? "x.name, x.options" : "x.name, x.options, "
 		"coalesce((SELECT min(concat(s.luser, '@', s.lserver)) FROM pubsub_affiliations s "
-		"WHERE s.nidx = x.nidx AND s.aff = 1), ''), '', x.type", "pubsub_nodes x", NULL);
+		"WHERE s.nidx = x.nidx AND s.aff = 1), ''), '', x.type", "pubsub_nodes x", "3");
 	of_nodes(&at.t->items, at, "x.name, i.itemid, i.payload, "
 		JID("i.modified_luser", "i.modified_lserver", "i.modified_lresource") ", i.modified_at",
 		joined("pubsub_items i", "pubsub_nodes x", "i.nidx = x.nidx"),
@@ -430,11 +513,11 @@ static void open_older_nodes(struct node_place at)
 			", CASE s.aff WHEN 1 THEN 'owner' WHEN 2 THEN 'publisher' "
 			"WHEN 3 THEN 'publish-only' WHEN 4 THEN 'member' WHEN 5 THEN 'outcast' "
 			"ELSE 'none' END",
-			joined("pubsub_affiliations s", "pubsub_nodes x", "s.nidx = x.nidx"), NULL);
+			joined("pubsub_affiliations s", "pubsub_nodes x", "s.nidx = x.nidx"), "3, 4");
 	if (has("pubsub_subscriptions.sub_id"))
 		of_nodes(&at.t->subscriptions, at, "x.name, " JID("s.luser", "s.lserver", "s.lresource")
 			", concat(CASE s.type WHEN 1 THEN 'p:' WHEN 3 THEN 's:' ELSE 'n:' END, s.sub_id)",
-			joined("pubsub_subscriptions s", "pubsub_nodes x", "s.nidx = x.nidx"), NULL);
+			joined("pubsub_subscriptions s", "pubsub_nodes x", "s.nidx = x.nidx"), "3, 4");
 }
 
 /* The older tables still have nodes of this place, which the newer ones have replaced. */
@@ -455,14 +538,14 @@ static void open_newer_nodes(struct node_place at)
 {
 	of_nodes(&at.t->nodes, at, "x.node_id, concat('{\"access_model\": \"', x.access_model, "
 		"'\", \"max_items\": \"', CASE WHEN x.max_items IS NULL THEN 'max' "
-		"ELSE concat(x.max_items) END, '\"}')", "pubsub_node x", NULL);
+		"ELSE concat(x.max_items) END, '\"}')", "pubsub_node x", "3");
 	of_nodes(&at.t->items, at, "x.node_id, x.item_id, x.payload, "
 		JID("x.publisher_user", "x.publisher_domain", "x.publisher_resource") ", x.published_at",
 		"pubsub_item x", by_node("x.node_id", "x.published_at"));
 	if (has("pubsub_subscription.subscriber_user"))
 		of_nodes(&at.t->subscriptions, at, "x.node_id, "
 			JID("x.subscriber_user", "x.subscriber_domain", "x.subscriber_resource") ", 's'",
-			"pubsub_subscription x", NULL);
+			"pubsub_subscription x", "3, 4");
 }
 
 /* MongooseIM 6.8 has tables of other names, and keeps the older ones. Those are still in use for services, or
@@ -508,7 +591,8 @@ static void open_archive(struct rows *r, struct archive_table t, const char *on)
 	if (marks_exist() || t.has_signs) {
 		mk_buf_printf(&asked, "FROM %s JOIN mam_server_user ", from);
 		t.join = on != NULL ? as("JOIN mam_server_user u ON %s", on) : NULL;
-		archives_open(r, &t);
+		if (!is_known_empty(t.table))
+			archives_open(r, &t);
 		return;
 	}
 	from = on != NULL ? joined(from, "mam_server_user u", on)
@@ -551,7 +635,7 @@ static void open_mongooseim_archives(const char *only)
 		.values = as("x.id, %s, x.direction, x.remote_bare_jid, x.from_jid", message),
 		.changes = has("mam_message.origin_id") ? retracted_in_chat : NULL };
 
-	if (has("mam_server_user.user_name"))
+	if (has("mam_server_user.user_name") && !table_is_skipped("mam_message"))
 		open_archive(&tables.archive, t, "u.id = x.user_id");
 	t.table = "mam_muc_message";
 	t.owner[0] = "room_id";
@@ -577,6 +661,8 @@ static void open_ejabberd_archives(const char *only)
 		return;
 	tables.deletes_retracted = has("archive.origin_id");
 	open_archive(&tables.archive, t, NULL);
+	if (table_is_skipped("muc_room"))
+		return;
 	/* Rooms are stored under their whole address. */
 	t.where = "x.username LIKE '%@%'";
 	t.host = as(sql->host, "x.username");
@@ -624,7 +710,7 @@ static void open_mongooseim_rooms(void)
 		rows_from(&tables.rooms, "x.muc_host", "x.room_name", "x.options", "muc_rooms x", NULL);
 		rows_from(&tables.people, "x.muc_host", "x.room_name",
 			JID("a.luser", "a.lserver", "''") ", a.aff",
-			joined("muc_room_aff a", "muc_rooms x", "a.room_id = x.id"), NULL);
+			joined("muc_room_aff a", "muc_rooms x", "a.room_id = x.id"), "3");
 	}
 	if (has("muc_registered.nick"))
 		rows_from(&tables.nicknames, "x.muc_host", sql->nothing,
@@ -633,15 +719,15 @@ static void open_mongooseim_rooms(void)
 		rows_from(&tables.light, "x.lserver", "x.luser", "x.version", "muc_light_rooms x", NULL);
 		rows_from(&tables.light_people, "x.lserver", "x.luser",
 			"concat(a.luser, '@', a.lserver), a.aff",
-			joined("muc_light_occupants a", "muc_light_rooms x", "a.room_id = x.id"), NULL);
+			joined("muc_light_occupants a", "muc_light_rooms x", "a.room_id = x.id"), "3");
 		rows_from(&tables.light_settings, "x.lserver", "x.luser", "a.opt, a.val",
-			joined("muc_light_config a", "muc_light_rooms x", "a.room_id = x.id"), NULL);
+			joined("muc_light_config a", "muc_light_rooms x", "a.room_id = x.id"), "3");
 	}
 	/* MongooseIM adds a row each time that somebody blocks the same address. */
 	if (has("muc_light_blocking.who"))
 		rows_from(&tables.light_blocked, "x.lserver", "x.luser",
 			"CASE x.what WHEN 1 THEN 'room' ELSE 'user' END, x.who",
-			"(SELECT DISTINCT lserver, luser, what, who FROM muc_light_blocking b) x", NULL);
+			"(SELECT DISTINCT lserver, luser, what, who FROM muc_light_blocking b) x", "3, 4");
 }
 
 /* " OR" the condition that marker x went to a room of that table. */
@@ -662,9 +748,9 @@ static void open_mongooseim_markers(void)
 		or_in_room("muc_rooms", "muc_host", "room_name"));
 
 	rows_from(&tables.markers, "x.lserver", "x.luser", values,
-		as("smart_markers x WHERE NOT (%s)", in_room), NULL);
+		as("smart_markers x WHERE NOT (%s)", in_room), "4, 5, 6");
 	rows_from(&tables.room_markers, as(sql->host, "x.to_jid"), as(sql->local, "x.to_jid"), values,
-		as("smart_markers x WHERE %s", in_room), NULL);
+		as("smart_markers x WHERE %s", in_room), "3, 5, 6");
 }
 
 static void read_mongooseim_domains(void)
@@ -705,16 +791,16 @@ static void open_mongooseim(void)
 		rows_from(&tables.suspended, "x.lserver", "x.luser", "coalesce(x.reason, '')", "blocklist x",
 			NULL);
 	table_open(&tables.offline, "offline_message", "x.packet, x.timestamp, x.expire, x.from_jid", "x.id");
-	if (has("mam_server_user.user_name"))
+	if (has("mam_server_user.user_name") && !table_is_skipped("mam_config"))
 		rows_from(&tables.prefs, "u.server", "u.user_name", "x.remote_jid, x.behaviour",
-			joined("mam_config x", "mam_server_user u", "u.id = x.user_id"), NULL);
+			joined("mam_config x", "mam_server_user u", "u.id = x.user_id"), "3");
 	if (has("inbox.unread_count"))
 		rows_from(&tables.inbox, "x.lserver", "x.luser", mk_arena_printf(forever,
 			"x.remote_bare_jid, %s, x.unread_count, x.timestamp, %s, %s",
 			has("inbox.box") ? "x.box" : has("inbox.archive")
 			? "CASE WHEN x.archive THEN 'archive' ELSE 'inbox' END" : "'inbox'",
 			has("inbox.muted_until") ? "x.muted_until" : "0", as(sql->hex, "x.content")),
-			"inbox x", "x.timestamp");
+			"inbox x", "x.timestamp, 3");
 	open_mongooseim_rooms();
 	/* The newest first, as an import takes no more than max_devices. */
 	if (has("event_pusher_push_subscription.form"))
@@ -736,13 +822,13 @@ static void open_common(void)
 	table_open(&tables.roster, "rosterusers", mk_arena_printf(forever, "x.jid, x.nick, x.subscription, "
 		"x.ask, coalesce((SELECT %s FROM rostergroups g WHERE g.username = x.username "
 		"AND g.jid = x.jid%s), ''), x.askmessage", as(sql->joined, "g.grp"), same_server("g")),
-		NULL);
+		as(sql->ordered, "x.jid"));
 	if (has("rosterusers.username"))
 		depends("rostergroups g", "rosterusers x", mk_arena_printf(forever,
 			"g.username = x.username AND g.jid = x.jid%s", same_server("g")));
 	table_open(&tables.last, "last", "x.seconds, x.state", NULL);
 	table_open(&tables.vcards, "vcard", "x.vcard", NULL);
-	table_open(&tables.private_data, "private_storage", "x.data", NULL);
+	table_open(&tables.private_data, "private_storage", "x.data", "x.namespace");
 	if (has("privacy_list_data.id")) {
 		pass_over("privacy_list x",
 			"NOT EXISTS (SELECT 1 FROM privacy_list_data d WHERE d.id = x.id)",
@@ -785,7 +871,7 @@ static void add_ends(struct mk_buf *all, const char *column, const char *owner, 
 		return;
 	const char *key = as("(%s LIMIT 1)", keys);
 	const char *select = mk_arena_printf(forever, "coalesce(min(%s), 0) FROM %s x", key, table);
-	const long long lowest = strtoll(value_of(select), NULL, 10);
+	const long long lowest = is_known_empty(column) ? 0 : strtoll(value_of(select), NULL, 10);
 
 	if (lowest != 0 && (*of_all == 0 || lowest < *of_all))
 		*of_all = lowest;
@@ -856,10 +942,10 @@ static void tell_unread(void)
 	for (; !r.is_over; rows_next(&r))
 		if (!name_ok(r.col[2]))
 			out_left("tables with unusual names");
-		else if (is_unread(r.col[2]))
+		else if (is_unread(r.col[2]) && !table_is_skipped(r.col[2]))
 			mk_buf_printf(&counts, " UNION ALL SELECT '', '%s', count(*) FROM %s", r.col[2],
 				as(sql->quoted, r.col[2]));
-	for (query(&r, mk_buf_z(&counts)); !r.is_over; rows_next(&r))
+	for (query_part(&r, mk_buf_z(&counts), &other_tables); !r.is_over; rows_next(&r))
 		out_left_many(strtoul(r.col[2], NULL, 10), mk_arena_printf(forever, "rows of the table %s%s",
 			r.col[1], table_content(r.col[1])));
 	mk_buf_free(&counts);
@@ -921,6 +1007,7 @@ static void convert_database(const char *domain)
 
 	marks_begin(source);
 	survey_begin();
+	hide_skipped();
 	if (strcasestr(columns, "\nofUser.username\n") != NULL) {
 		out_source("openfire", NULL);
 		if (sql != &sqlite)
@@ -947,7 +1034,8 @@ static void convert_database(const char *domain)
 	host_of_x = server != NULL ? mk_arena_printf(forever, "x.%s", server) : sql->nothing;
 	/* First, so that a name that changes hands meanwhile does not get its former holder's rows. */
 	open_holders();
-	out_source(source, tables_lacking(forever, has_table));
+	out_source(source, as(table_is_skipped("sr_user") ? "%s groups" : "%s",
+		tables_lacking(forever, has_table)));
 	if (tables.is_mongooseim)
 		open_mongooseim();
 	else
@@ -968,7 +1056,7 @@ static void convert(const char *domain)
 {
 	convert_database(domain);
 	snapshot_end();
-	if (!survey_is_running())
+	if (survey_needs_document() && !survey_skips(other_tables.name))
 		tell_unread();
 	marks_end();
 	sqlite_end();

@@ -72,7 +72,7 @@ void uploads_put(const char *file, const char *path, const char *type)
 		out_left("uploaded files that are empty");
 	else if (!mk_utf8_valid(path, strlen(path)))
 		out_left("uploaded files whose names are no UTF-8");
-	else if (survey_is_running())
+	else if (!survey_needs_document())
 		survey_note_file(st.st_mtime * INT64_C(1000));
 	else
 		put_chunks(fd, file, st.st_size, path, type);

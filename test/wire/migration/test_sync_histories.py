@@ -1,12 +1,13 @@
 """A sync ends where a fresh import would. People live at a real server, which is imported early and synced
-several times, by mistake also from a wrong or an old source. Then they look at that Meerkat, and at another
-one that has imported the source only once."""
+several times, once while they go on, and by mistake also from a wrong, an old or a damaged source. Then they
+look at that Meerkat, and at another one that has imported the source only once."""
 
 import collections
 import contextlib
 import json
 import os
 import random
+import re
 import time
 from concurrent.futures import ThreadPoolExecutor
 
@@ -72,6 +73,17 @@ def test_a_sync_ends_where_a_fresh_import_would(source, meerkat, tmp_path):
         done = synced.ctl("import", *data, "--sync", *chance.choice([[], ["--close-gone"]]), check=False)
         assert done.returncode == 1 and doubt in done.stderr, done.stdout + done.stderr
 
+    def stumble():
+        """No sync removes what can't be read, whether or not the operator lets it go on."""
+        data, before = source.damaged(tmp_path / ("damaged-%d" % left), chance), exported()
+        for words in [], ["--accept", "unreadable"]:
+            done = synced.ctl("import", *data, "--sync", *words, check=False)
+            assert "unreadable" in done.stderr or "damaged" in done.stderr or words, done.stdout + done.stderr
+            assert exported() == before, done.stdout + done.stderr
+
+    def exported():
+        return re.sub(" seconds='[0-9]+'", "", synced.ctl("account", "export", "-", check=False).stdout)
+
     chance = random.Random(FIRST)
     each(Life.begin)
     run(synced)
@@ -80,11 +92,18 @@ def test_a_sync_ends_where_a_fresh_import_would(source, meerkat, tmp_path):
     time.sleep(1)  # Prosody stores whole seconds
     for left in reversed(range(SYNCS)):
         # A third of the seeds have all their changes in the last sync.
-        each(lambda life: life.go_on(30 if life.seed % 3 else 0 if left else 30 * SYNCS))
+        with ThreadPoolExecutor(1) as pool:
+            going = pool.submit(each, lambda life: life.go_on(
+                30 if life.seed % 3 else 0 if left else 30 * SYNCS))
+            # It may refuse a source that changes as it is read.
+            if left == 1:
+                synced.ctl("import", *source.data(), "--sync", "--accept", "removals", check=False)
+            going.result()
         if left:
             run(synced, "--sync", "--accept", "removals")
             for _ in range(3):
                 slip()
+            stumble()
     each(Life.end)
     source.halt()
     run(synced, "--sync", "--close-gone", "--accept", "removals,same-holders")
@@ -92,7 +111,8 @@ def test_a_sync_ends_where_a_fresh_import_would(source, meerkat, tmp_path):
     # Before anybody looks, which uses up waiting messages.
     unverified = ["verify of %s: %s" % (name, " ".join(map(str, row.values())))
                   for name, server in (("fresh", fresh), ("synced", synced))
-                  for row in json.loads(server.ctl("import", "verify", *source.data(), "--json",
+                  for words in ([], ["--quick"])
+                  for row in json.loads(server.ctl("import", "verify", *source.data(), *words, "--json",
                                                    check=False).stdout)
                   if "compared" not in row["result"]]
 

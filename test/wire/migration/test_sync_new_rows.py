@@ -210,10 +210,10 @@ def test_only_new_rows_are_read(db, server, kind):
     for owner in "juliet", "garden":
         s.add(owner, *series(NOW - 5 * HOUR, 3), (NOW - 60, said("recent")))
     before = rows_read(db)
-    assert s.verify("--quick") == (3 + 8, 8)
+    assert s.verify("--quick") == (2 + 8, 8)
     assert s.run("--sync", "--dry-run")[STORED[0], "would be stored"] == 8
     assert s.sync() == 8
-    assert s.verify("--quick") == (3 + 2, 0)
+    assert s.verify("--quick") == (2 + 2, 0)
     # MariaDB also counts the rows of its catalog, in each of the four runs.
     read = rows_read(db) - before
     assert read < (1000 if isinstance(db, PgSql) else 4000)
@@ -362,7 +362,7 @@ def test_an_import_without_marks_is_read_once_more(imported, make_server, tmp_pa
     t.ctl("account", "import", tmp_path / "site.xml")
     assert imported.verify("--quick") == (9, 0)
     assert imported.sync() == 0
-    assert imported.verify("--quick") == (3, 0)
+    assert imported.verify("--quick") == (0, 0)
 
 
 def test_expired_messages_stay_away(imported):

@@ -115,6 +115,15 @@ struct mk_portable_svc {
 	 * called afterwards, and never for a trial, to erase what it has of the room. */
 	int (*discard)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
 		struct mk_portable *p);
+
+	/*
+	 * The names of the tables on which write, write_room and compare depend, with spaces between them.
+	 * A sync reads those in bulk to see which accounts have changed here. If it is NULL, the sync calls
+	 * write for each account instead. A table's key begins with the domain and the local part. With
+	 * ":address" behind its name, the second column has the bare address, and with ":user" the column
+	 * of mk_table.user has. For a room, it is always the second column. Since 1.73.
+	 */
+	const char *tables;
 };
 #define MK_NS_PORTABLE_ROOM "urn:meerkat:portable:room"
 #define MK_NS_PORTABLE_SERVICE "urn:meerkat:portable:service"

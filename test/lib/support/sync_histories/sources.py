@@ -5,6 +5,8 @@ import contextlib
 import hmac
 import http.server
 import json
+import os
+import random
 import shutil
 import sqlite3
 import threading
@@ -97,6 +99,14 @@ class Prosody(InBand, others.Prosody):
             n for n in names if Path(folder, n).is_socket() or n.endswith("~")])
         return [str(to)]
 
+    def damaged(self, to: Path, chance: random.Random) -> list[str]:
+        """As data(), of a source of which a part can't be read."""
+        data = self.copy(to)
+        files = sorted(to.glob("**/roster/*.dat")) + sorted(to.glob("**/vcard/*.dat"))
+        for file in chance.sample(files, min(3, len(files))):
+            os.truncate(file, file.stat().st_size // 2)
+        return data
+
 
 class Ejabberd(InBand, others.Ejabberd):
     """With Mnesia, of which it writes a dump whenever there is a file `dump`."""
@@ -129,6 +139,13 @@ class Ejabberd(InBand, others.Ejabberd):
 
     def copy(self, to: Path) -> list[str]:
         return [str(shutil.copy(self.data()[0], to))]
+
+    def damaged(self, to: Path, chance: random.Random) -> list[str]:
+        """It ends within a record, or within a page of SQLite."""
+        data = self.copy(to)
+        half = chance.randrange(to.stat().st_size // 4, to.stat().st_size // 2)
+        os.truncate(to, half if self.storage else to.read_bytes().rindex(b"\n{", 0, half) + 3)
+        return data
 
     def halt(self) -> None:
         self.data()
@@ -196,6 +213,13 @@ class MongooseIM(servers.MongooseIM):
     def copy(self, to: Path) -> list[str]:
         """PostgreSQL copies no database that is in use."""
         return []
+
+    def damaged(self, to: Path, chance: random.Random) -> list[str]:
+        role = to.name.replace("-", "_")
+        table = chance.choice(["rosterusers", "vcard", "mam_message", "muc_light_occupants", "inbox"])
+        self.database.run_sql(f"CREATE ROLE {role} LOGIN; GRANT SELECT ON ALL TABLES IN SCHEMA public TO "
+                              f"{role}; REVOKE SELECT ON {table} FROM {role}")
+        return [self.database.address().replace("user=test", "user=" + role)]
 
     def halt(self) -> None:
         assert self.process
