@@ -72,6 +72,7 @@ Requires:       firewalld-filesystem
 Requires:       logrotate
 Requires(pre):  /usr/bin/systemd-sysusers
 Requires:       findutils
+Requires:       gawk
 Requires:       util-linux
 %{?systemd_requires}
 Recommends:     ca-certificates
