@@ -83,6 +83,8 @@ struct mk_json *room_config(struct mk_arena *, const struct mk_json *v)
 	}
 	if (!json_is_null(mk_json_at(v, 1)))
 		mk_json_put(o, "password", json_copy(mk_json_at(v, 1)));
+	else if (mk_json_get(o, "password") == NULL)   /* hidden from a read-only token, and never null */
+		mk_json_put(o, "password", text(""));
 	return o;
 }
 
