@@ -10,10 +10,10 @@
 #include <meerkat/cursor.h>
 #include <meerkat/region.h>
 #include <meerkat/svc/archive.h>
-#include <meerkat/svc/rooms.h>
 #include <stdlib.h>
 
 #include "../lib/first-giver/first_giver.h"
+#include "../lib/first-giver/room_readers.h"
 #include "../lib/json-members/json_members.h"
 
 #define PAGE 50
@@ -27,23 +27,10 @@ struct lookup {
 	struct mk_inst *archive;
 	const struct mk_jid *reporter, *owner;
 	bool is_group;
-	int membership;
 	const char *client_id, *edit_id; /* an edit may name either */
 	struct reported *found;
 	int64_t seen;
 };
-
-static bool ask_room(struct mk_inst *giver, const void *fns, void *lookup)
-{
-	const struct mk_room_readers_svc *svc = fns;
-	struct lookup *l = lookup;
-	bool hides_authors;
-
-	if (!mk_claim_is_of(giver, l->owner))
-		return true;
-	l->membership = svc->may_read(giver, l->st, l->owner, l->reporter, &hides_authors);
-	return false;
-}
 
 static struct mk_json *form_of(struct mk_str reporter, const struct mk_archive_entry *e)
 {
@@ -126,11 +113,10 @@ static int look_up(struct lookup *l, const char *named, const struct mk_jid *abo
 	if ((l->is_group && (!mk_claim_writes_to_accounts(owner) || mk_region_is_remote(owner))) ||
 		(l->svc = service_at(domain, "archive", &l->archive)) == NULL)
 		return 0;
-	if (l->is_group) {
-		mk_service_each(NULL, domain, "room-readers", 1, ask_room, l);
-		if (l->membership != 1)
-			return l->membership < 0 ? l->membership : -MK_ENOENT;
-	}
+	const int may = l->is_group ? room_may_read(l->st, owner, l->reporter, NULL) : 1;
+
+	if (may != 1)
+		return may < 0 ? may : -MK_ENOENT;
 	l->found->archive = mk_str_copy(l->kept, mk_jid_bare(owner));
 	return read_message(l, named, about);
 }

@@ -130,8 +130,7 @@ struct mk_json *history_form(const struct mk_jid *user, const struct mk_archive_
 struct mk_json *history_search(struct mk_inst *i, struct mk_store *st, const struct history_query *h);
 
 /* In a job: 1 if she is in the group, -MK_ENOENT if not, or an error of storage. */
-int history_may_read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *group,
-	const struct mk_jid *user);
+int history_may_read(struct mk_store *st, const struct mk_jid *group, const struct mk_jid *user);
 /* How many entries of unknown size may be read at a time: up to 50. */
 uint32_t history_batch_size(void);
 

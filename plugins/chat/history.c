@@ -10,10 +10,10 @@
 #include <meerkat/cursor.h>
 #include <meerkat/memory.h>
 #include <meerkat/svc/archive.h>
-#include <meerkat/svc/rooms.h>
 #include <stdio.h>
 
 #include "../lib/first-giver/first_giver.h"
+#include "../lib/first-giver/room_readers.h"
 #include "../lib/json-members/json_members.h"
 
 #define BATCH 50
@@ -55,31 +55,11 @@ struct reader {
 	int n;
 };
 
-struct membership {
-	struct mk_store *st;
-	const struct mk_jid *group, *user;
-	int result;
-};
-
-static bool ask_room(struct mk_inst *giver, const void *fns, void *membership)
+int history_may_read(struct mk_store *st, const struct mk_jid *group, const struct mk_jid *user)
 {
-	const struct mk_room_readers_svc *svc = fns;
-	struct membership *m = membership;
-	bool hides_authors;
+	const int may = room_may_read(st, group, user, NULL);
 
-	if (!mk_claim_is_of(giver, m->group))
-		return true;
-	m->result = svc->may_read(giver, m->st, m->group, m->user, &hides_authors);
-	return false;
-}
-
-int history_may_read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *group,
-	const struct mk_jid *user)
-{
-	struct membership m = { st, group, user, 0 };
-
-	mk_service_each(i, mk_claim_domain(group), "room-readers", 1, ask_room, &m);
-	return m.result != 0 ? m.result : -MK_ENOENT;
+	return may != 0 ? may : -MK_ENOENT;
 }
 
 static const struct mk_jid *author_of(const struct history_query *h)
@@ -226,11 +206,11 @@ static int read_one(struct reader *r, const struct mk_jid *owner)
 	return err == -MK_ENOENT ? 0 : err;
 }
 
-static struct mk_json *read_chat(struct mk_inst *i, struct reader *r, const struct mk_jid *owner)
+static struct mk_json *read_chat(struct reader *r, const struct mk_jid *owner)
 {
 	const struct history_query *h = &r->query;
 	const struct mk_str domain = h->is_group ? mk_claim_domain(owner) : mk_jid_domain(owner);
-	const int membership = h->is_group ? history_may_read(i, r->st, owner, h->user) : 1;
+	const int membership = h->is_group ? history_may_read(r->st, owner, h->user) : 1;
 
 	if (membership != 1)
 		return membership == -MK_ENOENT ? not_in_group(h->user, owner) : storage_failure();
@@ -246,9 +226,9 @@ static struct mk_json *read_chat(struct mk_inst *i, struct reader *r, const stru
 	return storage_failure();
 }
 
-struct mk_json *history_search(struct mk_inst *i, struct mk_store *st, const struct history_query *h)
+struct mk_json *history_search(struct mk_inst *, struct mk_store *st, const struct history_query *h)
 {
-	return read_chat(i, &(struct reader){ .query = *h, .st = st }, h->is_group ? h->with : h->user);
+	return read_chat(&(struct reader){ .query = *h, .st = st }, h->is_group ? h->with : h->user);
 }
 
 struct mk_json *history_read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *owner,

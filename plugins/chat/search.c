@@ -78,7 +78,7 @@ static void add_hit(void *search, const struct mk_archive_entry *e)
 	struct search *s = search;
 
 	if (s->group != NULL && s->membership == 0)
-		s->membership = history_may_read(s->inst, s->st, s->group, s->user);
+		s->membership = history_may_read(s->st, s->group, s->user);
 	if (s->group != NULL && s->membership != 1)
 		return;
 	struct mk_json *form = e->message != NULL ? mk_chat_json(e->message, mk_jid_bare(s->user), e->id)
@@ -232,7 +232,7 @@ static struct mk_json *failure_of(int err)
 
 static struct mk_json *run_search(struct search *s, const struct mk_jid *with, bool is_group)
 {
-	if (is_group && (s->membership = history_may_read(s->inst, s->st, with, s->user)) != 1)
+	if (is_group && (s->membership = history_may_read(s->st, with, s->user)) != 1)
 		return s->membership == -MK_ENOENT ? not_in_group(s->user, with) : storage_failure();
 	s->err = with == NULL ? search_all(s)
 			      : search_archive(s, is_group ? with : NULL, is_group ? NULL : with);

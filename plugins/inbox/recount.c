@@ -7,6 +7,7 @@
  * nothing that was read or deleted.
  */
 #include "../lib/first-giver/first_giver.h"
+#include "../lib/first-giver/room_readers.h"
 #include "inbox.h"
 
 #include <meerkat/svc/archive.h>
@@ -25,7 +26,6 @@ struct search {
 	struct mk_inst *archive;
 	const struct mk_jid *account, *with;
 	bool is_room, hides_authors;
-	int may_read; /* as the room has answered */
 	const struct doubts *doubts;
 	const struct mk_elem *retraction;
 	struct entry *e;
@@ -210,17 +210,6 @@ static int find_last(struct search *x, enum entry_kind kind)
 
 /* ---- both ------------------------------------------------------------------------------------ */
 
-static bool ask_room(struct mk_inst *giver, const void *fns, void *search)
-{
-	const struct mk_room_readers_svc *svc = fns;
-	struct search *x = search;
-
-	if (!mk_claim_is_of(giver, x->with))
-		return true;
-	x->may_read = svc->may_read(giver, x->st, x->with, x->account, &x->hides_authors);
-	return false;
-}
-
 /* kind: of the last entry. */
 static int search(struct search *x, enum entry_kind kind)
 {
@@ -229,10 +218,10 @@ static int search(struct search *x, enum entry_kind kind)
 
 	if (domain.n == 0 || (x->svc = service_at(domain, "archive", &x->archive)) == NULL)
 		return 0;
-	if (x->is_room)
-		mk_service_each(NULL, domain, "room-readers", 1, ask_room, x);
-	if (x->is_room && x->may_read != 1)
-		return x->may_read == -MK_ENOENT ? 0 : x->may_read;
+	const int may = x->is_room ? room_may_read(x->st, x->with, x->account, &x->hides_authors) : 1;
+
+	if (may != 1)
+		return may == -MK_ENOENT ? 0 : may;
 	const int r = count(x);
 
 	if (r == 0 && x->highest < id && x->is_room && mk_uid_wall_ms(id) > mk_wall_ms() - UNWRITTEN_MS)

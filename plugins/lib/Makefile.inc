@@ -9,7 +9,8 @@ EXTRA_DIST += plugins/lib/command-results/README.md plugins/lib/command-results/
 EXTRA_DIST += plugins/lib/command-results/json_command.h plugins/lib/command-results/account_request.h
 EXTRA_DIST += plugins/lib/elements/vcard_names.h
 EXTRA_DIST += plugins/lib/elements/README.md plugins/lib/elements/elements.h
-EXTRA_DIST += plugins/lib/first-giver/README.md plugins/lib/first-giver/first_giver.h
+EXTRA_DIST += plugins/lib/first-giver/README.md plugins/lib/first-giver/first_giver.h \
+	plugins/lib/first-giver/room_readers.h
 EXTRA_DIST += plugins/lib/kept-logins/README.md plugins/lib/kept-logins/kept_logins.h
 EXTRA_DIST += plugins/lib/json-members/README.md plugins/lib/json-members/json_members.h
 EXTRA_DIST += plugins/lib/sessions/README.md plugins/lib/sessions/sessions.h

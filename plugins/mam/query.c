@@ -15,11 +15,12 @@
 #include <stdio.h>
 
 #include <meerkat/region.h>
-#include <meerkat/svc/rooms.h>
 #include <meerkat/backlog.h>
 #include <meerkat/hash.h>
 #include <meerkat/list.h>
 #include <meerkat/words.h>
+
+#include "../lib/first-giver/room_readers.h"
 
 #define PAGE_BYTES  (256u << 10)
 #define OPEN_MAX    10                 /* pages under way of one session        */
@@ -523,38 +524,26 @@ struct reading {
 	bool has_failed;
 };
 
-struct membership { struct reading *x; struct mk_jid *room; int result; };
-
-static bool ask_room(struct mk_inst *giver, const void *fns, void *arg)
-{
-	struct membership *m = arg;
-
-	if (!mk_claim_is_of(giver, m->room))
-		return true;
-	m->result = ((const struct mk_room_readers_svc *)fns)->may_read(giver, m->x->st, m->room,
-		m->x->q->owner, &(bool){ false });
-	return false;
-}
-
 /* A search leaves out an account's copies from a MUC Light group that it has left. */
 static bool is_of_left_group(struct reading *x, const struct entry *e)
 {
 	if (x->q->range.search == NULL || !(e->flags & BOX_GROUPCHAT))
 		return false;
 	const uint64_t key = mk_hash_str(e->with) | 1;
-	struct membership m = { x, NULL, 1 };
+	struct mk_jid *room = NULL;
+	int may = 1;
 
 	if (id_set_has(&x->rooms, key))
 		return id_set_has(&x->left, key);
-	if (mk_jid_parse(e->with, &m.room) == 0 && mk_claim_writes_to_accounts(m.room) &&
-	    !mk_region_is_remote(m.room))
-		mk_service_each(NULL, mk_claim_domain(m.room), "room-readers", 1, ask_room, &m);
-	mk_jid_unref(&m.room);
-	x->has_failed |= m.result < 0 && m.result != -MK_ENOENT;
+	if (mk_jid_parse(e->with, &room) == 0 && mk_claim_writes_to_accounts(room) &&
+	    !mk_region_is_remote(room))
+		may = room_may_read(x->st, room, x->q->owner, NULL);
+	mk_jid_unref(&room);
+	x->has_failed |= may < 0 && may != -MK_ENOENT;
 	id_set_add(&x->rooms, key);
-	if (m.result != 1)
+	if (may != 1)
 		id_set_add(&x->left, key);
-	return m.result != 1;
+	return may != 1;
 }
 
 static bool read_entry(void *arg, const struct entry *e)
