@@ -189,6 +189,8 @@ static int store_chunk(struct mk_inst *i, struct mk_store *st, const struct chun
 
 	if (r != 0 || is_trial)
 		return r;
+	if (c->offset == 0 && (r = upload_note_return(st, s)) < 0)
+		return r;
 	r = c->offset == 0 ? upload_create_imported(i, st, s, &fd) : upload_reopen(i, st, s, &fd);
 	if (r < 0)
 		return r;

@@ -59,10 +59,7 @@ static int is_missing(struct mk_inst *i, struct mk_store *st, const struct uploa
 		(errno != ENOENT && errno != ENOTDIR))
 		return 0;
 	/* An imported file has no time in its id. Its row goes with its account, like any other. */
-	const struct upload_found found = { .domain = f->domain,
-		.user_hash = upload_hash(a, f->user),
-		.id = f->id };
-	if (f->id > 0 && (r = upload_is_removed(st, &found)) != 0)
+	if (f->id > 0 && (r = upload_goes_with_owner(st, f->domain, f->user, f->id, NULL)) != 0)
 		return r < 0 ? r : 0;
 	for (; (r = upload_find(st, a, f->domain, f->id, &now)) == 0 && upload_is_served(&now);
 		wait_ms -= PAUSE_MS) {

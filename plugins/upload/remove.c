@@ -4,7 +4,8 @@
  * The bytes may be on a node that is down, on a disk that is not mounted, or in a bucket that fails or
  * belongs to another server. clean.c deletes them whenever they turn up. The removal of one file is stored
  * until then, and until no member of the cluster has a copy. That of an account stays as long as the core's
- * record of it, so nobody has to know which nodes may still return. Jobs only.
+ * record of it, so nobody has to know which nodes may still return. If files of a removed account are
+ * imported again, a second row says that this removal is over for the files that have rows. Jobs only.
  */
 #include "upload.h"
 
@@ -51,6 +52,11 @@ static struct mk_value file_subject(struct mk_store *st, const char *domain, int
 	return user_subject(st, domain, mk_arena_printf(mk_store_arena(st), "%lld", (long long)id));
 }
 
+static struct mk_value return_subject(struct mk_store *st, const char *domain, const char *user_hash)
+{
+	return user_subject(st, domain, mk_arena_printf(mk_store_arena(st), "%s/returned", user_hash));
+}
+
 static int store_removal(struct mk_store *st, struct mk_value subject, int64_t until)
 {
 	const struct mk_value row[] = { mk_textz("*"), subject, mk_int(until) };
@@ -67,34 +73,74 @@ static int store_file_removal(struct mk_store *st, const struct upload_file *f)
 	return store_removal(st, file_subject(st, f->domain, f->id), f->id < 0 ? mk_uid() : f->id);
 }
 
-static int is_domain_erased(struct mk_store *st, const char *domain, int64_t made)
-{
-	struct mk_jid *j;
-	int64_t until = 0;
-	int r;
+/* Each is an mk_uid, or 0. */
+struct removals {
+	int64_t of_file;
+	int64_t of_owner; /* the last one of the account or its domain */
+	int64_t undone;   /* of_owner when files last returned */
+};
 
-	if (mk_jid_parsez(domain, &j) < 0)
-		return 0;
-	r = mk_erasure_time(st, j, &until);
+static int64_t time_of(const struct mk_row *row)
+{
+	return row->v != NULL ? row->v[REMOVED_AT].as.i : 0;
+}
+
+static int read_removals(struct mk_store *st, const char *domain, const char *user_hash, int64_t id,
+	struct removals *out)
+{
+	const struct mk_value file[] = { mk_textz("*"), file_subject(st, domain, id) };
+	const struct mk_value user[] = { mk_textz("*"), user_subject(st, domain, user_hash) };
+	const struct mk_value returned[] = { mk_textz("*"), return_subject(st, domain, user_hash) };
+	const struct mk_value *keys[] = { file, user, returned };
+	struct mk_row rows[3];
+	struct mk_jid *j = NULL;
+	int64_t erased = 0;
+
+	if (mk_get_many(st, &upload_removal_table, keys, 3, rows) != MK_STORE_OK)
+		return -MK_EIO;
+	const int r = mk_jid_parsez(domain, &j) == 0 ? mk_erasure_time(st, j, &erased) : 0;
+
 	mk_jid_unref(&j);
-	return r < 0 ? r : until != 0 && made <= until;
+	*out = (struct removals){ time_of(&rows[0]), time_of(&rows[1]) > erased ? time_of(&rows[1]) : erased,
+		time_of(&rows[2]) };
+	return r;
+}
+
+static bool covers(int64_t removal, int64_t made)
+{
+	return removal != 0 && made <= removal;
 }
 
 int upload_is_removed(struct mk_store *st, const struct upload_found *f)
 {
-	const struct mk_value file[] = { mk_textz("*"), file_subject(st, f->domain, f->id) };
-	const struct mk_value user[] = { mk_textz("*"), user_subject(st, f->domain, f->user_hash) };
 	/* The id of an imported file has no time in it. */
 	const int64_t made = f->id < 0 ? mk_uid_at(f->written_ms) : f->id;
-	const struct mk_value *keys[] = { file, user };
-	struct mk_row rows[2];
+	struct removals x;
+	const int r = read_removals(st, f->domain, f->user_hash, f->id, &x);
 
-	if (mk_get_many(st, &upload_removal_table, keys, 2, rows) != MK_STORE_OK)
-		return -MK_EIO;
-	for (int k = 0; k < 2; k++)
-		if (rows[k].v != NULL && made <= rows[k].v[REMOVED_AT].as.i)
-			return 1;
-	return is_domain_erased(st, f->domain, made);
+	return r < 0 ? r : covers(x.of_file, made) || covers(x.of_owner, made);
+}
+
+int upload_goes_with_owner(struct mk_store *st, const char *domain, const char *user, int64_t id,
+	int64_t *removal_out)
+{
+	struct removals x;
+	const int r = read_removals(st, domain, upload_hash(mk_store_arena(st), user), id, &x);
+
+	if (r < 0)
+		return r;
+	if (removal_out != NULL)
+		*removal_out = x.of_owner;
+	return covers(x.of_owner, id) && x.undone < x.of_owner;
+}
+
+int upload_note_return(struct mk_store *st, const struct upload_slot *s)
+{
+	const char *user_hash = upload_hash(mk_store_arena(st), s->user);
+	int64_t removal;
+	const int r = upload_goes_with_owner(st, s->domain, s->user, s->id, &removal);
+
+	return r <= 0 ? r : store_removal(st, return_subject(st, s->domain, user_hash), removal);
 }
 
 static void forget_removal(struct mk_store *st, const struct upload_found *f)
@@ -271,11 +317,16 @@ int upload_remove_user(struct mk_inst *i, struct mk_store *st, const struct mk_j
 	const char *domain = mk_str_copy(a, mk_jid_domain(owner)).p;
 	const char *user = mk_arena_strndup(a, mk_jid_local(owner).p, mk_jid_local(owner).n);
 	struct upload_file *newest;
+	struct removals known;
 	int64_t until;
 	bool ok = true;
 
-	if (mk_erasure_time(st, owner, &until) < 0)
+	if (mk_erasure_time(st, owner, &until) < 0 ||
+		read_removals(st, domain, upload_hash(a, user), 0, &known) < 0)
 		return -MK_EAGAIN;
+	/* A late or repeated call can't tell restored files by their names. clean.c deletes the others. */
+	if (until != 0 && until <= known.undone)
+		return 0;
 	/* If the core keeps no record of the account, only its files are a reason for one. */
 	const bool is_stored = until != 0 ||
 		upload_list(st, domain, mk_jid_full(owner), INT64_MAX, 1, &newest) != 0;

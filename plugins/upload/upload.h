@@ -368,6 +368,12 @@ int upload_remove_user(struct mk_inst *i, struct mk_store *st, const struct mk_j
 extern const struct mk_guests_svc upload_guests;
 /* Whether the file, its account or its domain was removed: 1, 0 or an error. */
 int upload_is_removed(struct mk_store *st, const struct upload_found *f);
+/* The same for a file that has a row: whether a removal of its account or domain is about to take that row.
+ * removal_out gets its mk_uid, and may be NULL. */
+int upload_goes_with_owner(struct mk_store *st, const char *domain, const char *user, int64_t id,
+	int64_t *removal_out);
+/* Before a file is imported: the removals of its owner so far no longer take files that have rows. */
+int upload_note_return(struct mk_store *st, const struct upload_slot *s);
 /* After its bytes were deleted in the bucket, or in this node's folder. */
 void upload_end_removal(struct mk_inst *i, struct mk_store *st, const struct upload_found *f,
 	bool is_in_bucket);
