@@ -160,7 +160,8 @@ static struct mk_config *restored_config(const struct restore *x)
 static int run_job(struct restore *x, enum mk_restore_task task, struct mk_config *c, struct mk_diag *d)
 {
 	const struct mk_restore_job job = { .task = task, .config = c, .plan = &x->plan, .backup = x->backup,
-		.has_staged_settings = c == x->staged, .is_in_server = x->is_in_server };
+		.has_staged_settings = c == x->staged, .is_in_server = x->is_in_server,
+		.uploads = x->sum.has_files && !x->with_files ? &x->sum : NULL };
 
 	if (c != NULL)
 		return mk_restore_job_run(&job, d);

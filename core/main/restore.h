@@ -48,6 +48,7 @@ struct mk_restore_job {
 	int backup;
 	bool has_staged_settings;      /* config was read from staged files, which differ */
 	bool is_in_server;
+	const struct mk_backup_sum *uploads;   /* not NULL: the build adds this backup's uploads */
 };
 /* Runs it in a child process, as the server's user. */
 int mk_restore_job_run(const struct mk_restore_job *job, struct mk_diag *d);

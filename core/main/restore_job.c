@@ -26,6 +26,7 @@
 #include "main/inside.h"
 #include "main/notify.h"
 #include "restore/databases.h"
+#include "restore/files.h"
 #include "restore/fill.h"
 #include "store/generation.h"
 #include "backup/row.h"
@@ -90,6 +91,8 @@ static int build(const struct mk_restore_job *job, const struct mk_backup_conf *
 	if (r < 0)
 		mk_diag_add(d, "%s can't be written", clock);
 	mk_free(clock);
+	if (r == 0 && job->uploads != NULL)
+		r = mk_stage_uploads(job->plan, job->backup, job->uploads, job->config);
 	if (r == 0)
 		r = mk_stage_journal(job->plan, job->backup, c->data_dir);
 	if (r == 0)

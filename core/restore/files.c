@@ -17,6 +17,7 @@
 
 #include <meerkat/io.h>
 
+#include "conf/fill.h"
 #include "restore/databases.h"
 #include "backup/paths.h"
 #include "backup/row.h"
@@ -32,6 +33,7 @@ struct unpacking {
 	struct mk_arena *arena;        /* of the current entry                  */
 	char *config_dir;              /* of the backup's server                */
 	const char *other_data;        /* not NULL: the data folder of a server with another configuration */
+	const struct mk_config *uploads_for;   /* not NULL: such a server, which gets only uploads */
 	struct mk_buf config_files;    /* of the backup, each between two NULs */
 	bool changes_settings;
 	/* The file that is being written, under the name `part`; fd -1: none. */
@@ -224,6 +226,95 @@ static int finish_file(struct unpacking *u)
 	return r;
 }
 
+static int begin_file(struct unpacking *u, const struct mk_backup_entry *e)
+{
+	int r = mk_plan_add(u->plan, MK_PLAN_SCRATCH, u->path, NULL);
+
+	if (r < 0)
+		return r;
+	u->part = mk_plan_staged(u->plan, u->path, u->arena);
+	u->modified = (struct timespec){ .tv_sec = (time_t)e->modified_s };
+	u->fd = open(u->part, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+	return u->fd >= 0 ? set_owner(u, u->fd, e) : failed(u, u->part);
+}
+
+/* The place of a path of the backup's data folder in other_data. NULL for other paths. */
+static const char *in_other_data(const struct unpacking *u, const char *path)
+{
+	return mk_path_is_within(path, u->sum->data_dir)
+		? mk_arena_printf(u->arena, "%s%s", u->other_data, path + strlen(u->sum->data_dir)) : NULL;
+}
+
+/* NULL if the host type takes no uploads. */
+static const char *upload_root_of(const struct unpacking *u, const struct mk_config_type *t)
+{
+	for (const struct mk_config_plugin *p = t->plugins; p < t->plugins + t->plugin_count; p++) {
+		if (!mk_streq(p->name, "upload"))
+			continue;
+		const struct mk_node *dir = mk_node_get(p->node, "dir");
+		char *absolute = mk_path_absolute(dir != NULL && dir->kind == MK_NODE_SCALAR
+			? mk_conf_path(dir, dir->text, u->arena)
+			: mk_arena_printf(u->arena, "%s/upload", u->other_data));
+		const char *root = mk_arena_strdup(u->arena, absolute);
+
+		mk_free(absolute);
+		return root;
+	}
+	return NULL;
+}
+
+/* The settings lack the host type of a domain that was added at run time, so its former folder decides. */
+static const char *choose_upload_root(const struct unpacking *u, const char *domain, const char *former)
+{
+	const struct mk_config *c = u->uploads_for;
+	const struct mk_config_domain *named = mk_config_domain(c, domain);
+	const char *moved = in_other_data(u, former), *chosen = NULL;
+
+	for (const struct mk_config_type *t = c->types; t < c->types + c->type_count; t++) {
+		const bool may_have = named == NULL || mk_streq(named->type, t->name);
+		const char *root = may_have ? upload_root_of(u, t) : NULL;
+
+		if (root != NULL && (chosen == NULL || mk_streq(root, former) || mk_streq(root, moved)))
+			chosen = root;
+	}
+	return chosen;
+}
+
+static bool has_hex_name(const char *path, size_t digits)
+{
+	const char *name = strrchr(path, '/') + 1;
+
+	return strlen(name) == digits && strspn(name, "0123456789abcdef") == digits;
+}
+
+/* No backup marks its uploads. They are at ROOT/DOMAIN/HASH OF THE USER/NUMBER (plugins/upload/store.c). */
+static int begin_upload(struct unpacking *u, const struct mk_backup_entry *e)
+{
+	const char *of_user = mk_folder_of(u->path, u->arena), *of_domain = mk_folder_of(of_user, u->arena);
+	const char *below = u->path + (strrchr(of_domain, '/') - of_domain);
+
+	if (!S_ISREG(e->mode) || !has_hex_name(u->path, 16) || !has_hex_name(of_user, 32))
+		return 0;
+	const char *root = choose_upload_root(u, strrchr(of_domain, '/') + 1,
+		mk_folder_of(of_domain, u->arena));
+	if (root == NULL)
+		return 0;
+	const char *path = mk_arena_printf(u->arena, "%s%s", root, below);
+	if (access(path, F_OK) == 0 || access(mk_plan_staged(u->plan, path, u->arena), F_OK) == 0)
+		return 0;
+	of_user = mk_folder_of(path, u->arena);
+	const char *const folders[] = { root, mk_folder_of(of_user, u->arena), of_user };
+	for (size_t k = 0; k < sizeof folders / sizeof *folders; k++) {
+		u->path = folders[k];
+		int r = make_folder(u, &(struct mk_backup_entry){ .user = e->user, .group = e->group,
+			.mode = S_IFDIR | 0750 });
+		if (r < 0)
+			return r;
+	}
+	u->path = path;
+	return begin_file(u, e);
+}
+
 static int begin_entry(struct unpacking *u, const struct mk_backup_entry *e)
 {
 	int r;
@@ -231,24 +322,18 @@ static int begin_entry(struct unpacking *u, const struct mk_backup_entry *e)
 	mk_arena_free(&u->arena);
 	u->arena = mk_arena_new();
 	u->path = mk_arena_strndup(u->arena, e->path.p, e->path.n);
-	if (u->other_data != NULL && !mk_path_is_within(u->path, u->sum->data_dir))
+	if (u->uploads_for != NULL)
+		return begin_upload(u, e);
+	if (u->other_data != NULL && (u->path = in_other_data(u, u->path)) == NULL)
 		return 0;
-	if (u->other_data != NULL)
-		u->path = mk_arena_printf(u->arena, "%s%s", u->other_data,
-			u->path + strlen(u->sum->data_dir));
 	if (is_given(u)) {
 		if (!S_ISDIR(e->mode))
 			begin_comparison(u);
 		return 0;
 	}
-	if ((r = mk_make_parents(u->plan, u->path, u->plan->diag)) < 0 || S_ISDIR(e->mode))
-		return r < 0 ? r : make_folder(u, e);
-	u->part = mk_plan_staged(u->plan, u->path, u->arena);
-	u->modified = (struct timespec){ .tv_sec = (time_t)e->modified_s };
-	if ((r = mk_plan_add(u->plan, MK_PLAN_SCRATCH, u->path, NULL)) < 0)
+	if ((r = mk_make_parents(u->plan, u->path, u->plan->diag)) < 0)
 		return r;
-	u->fd = open(u->part, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-	return u->fd >= 0 ? set_owner(u, u->fd, e) : failed(u, u->part);
+	return S_ISDIR(e->mode) ? make_folder(u, e) : begin_file(u, e);
 }
 
 static int take_entry(struct unpacking *u, struct mk_str piece)
@@ -330,6 +415,19 @@ int mk_stage_files(struct mk_plan *p, int backup, const struct mk_backup_sum *su
 	mk_buf_free(&u.config_files);
 	mk_arena_free(&u.arena);
 	mk_free(u.config_dir);
+	return r;
+}
+
+int mk_stage_uploads(struct mk_plan *p, int backup, const struct mk_backup_sum *sum,
+	const struct mk_config *c)
+{
+	struct unpacking u = { .plan = p, .sum = sum, .other_data = c->data_dir, .uploads_for = c,
+		.arena = mk_arena_new(), .fd = -1, .given = -1 };
+	int r = unpack_all(&u, backup);
+
+	if (u.fd >= 0)
+		close(u.fd);
+	mk_arena_free(&u.arena);
 	return r;
 }
 

@@ -6,6 +6,7 @@
 #ifndef MK_RESTORE_FILES_H
 #define MK_RESTORE_FILES_H
 
+#include "conf/config.h"
 #include "restore/plan.h"
 #include "backup/backup.h"
 
@@ -13,6 +14,9 @@
  * the backup's data folder. Files that differ and stay are named in `said`. */
 int mk_stage_files(struct mk_plan *p, int backup, const struct mk_backup_sum *sum, const char *other_data,
 	struct mk_diag *said, bool *changes_settings_out);
+/* Stages only the uploads that c's server lacks, in its own folders. Call it as that server's user. */
+int mk_stage_uploads(struct mk_plan *p, int backup, const struct mk_backup_sum *sum,
+	const struct mk_config *c);
 /* Stages the backup without its files as MK_BACKUP_PENDING. */
 int mk_stage_pending(struct mk_plan *p, int backup, const char *data_dir);
 /* Creates the folders above path. p may be NULL; else they go with its draft. */

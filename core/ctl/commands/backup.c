@@ -371,7 +371,7 @@ static int begin_anew(struct mk_cmd *c, int file)
 static const struct mk_arg args_restore[] = {
 	{ "file", MK_ARG_FILE, false, "a backup; it may come from any storage backend" },
 	{ "force", MK_ARG_FLAG, true, "replace everything that this server stores" },
-	{ "rows-only", MK_ARG_FLAG, true, "leave out the files of a backup that was made with --all" },
+	{ "rows-only", MK_ARG_FLAG, true, "keep the present files and settings; add only missing uploads" },
 	{ "dry-run", MK_ARG_FLAG, true, "only tell whether this server would accept it" }, { 0 }
 };
 COMMAND(restore, "restore", NULL, "Fills an empty server from a backup. A running one restarts for that.",
@@ -397,7 +397,7 @@ COMMAND(restore, "restore", NULL, "Fills an empty server from a backup. A runnin
 	}
 	if (sum.has_files && !mk_cmd_flag(c, "rows-only"))
 		return mk_cmd_fail(c, -MK_EINVAL, "this backup contains files, which only meerkatctl "
-			"restores; --rows-only leaves them out");
+			"restores; --rows-only takes only the uploads");
 	if ((r = mk_cmd_on_main(c, check_settings)) < 0)
 		return r;
 	fd = fcntl(fd, F_DUPFD_CLOEXEC, 3);

@@ -5,6 +5,7 @@ import glob
 import os
 import random
 import shutil
+import subprocess
 import time
 from collections.abc import Iterator
 from typing import Any
@@ -260,3 +261,60 @@ def test_the_ledger_of_files(seed: int) -> None:
             fault()
             ledger.check_links()
             ledger.check_disks()
+
+
+def test_a_new_cluster_takes_over_the_files_of_a_single_server(make_server: Any, tmp_path: Any) -> None:
+    old = configure(make_server(start=False)).start()
+    links = {share(old, content, old.account().jid): content for content in (b"1", os.urandom(1500000))}
+    old.ctl("backup", "--all", tmp_path / "backup")
+    with contextlib.closing(Nodes(2)) as nodes:
+        a, b = configure(nodes[0], dir=str(tmp_path / "files")), configure(nodes[1])
+        a.start().ctl("restore", "--force", "--rows-only", tmp_path / "backup")
+        assert {link: get(a, link).body for link in links} == links and files_of(a) == []
+        b.start()
+        nodes.meet()
+        until_safe(a)
+        assert len(files_of(b)) == 2
+
+
+def test_the_backup_of_another_node_brings_files_back(nodes: Any, tmp_path: Any) -> None:
+    a, b, c = nodes
+    carol = a.account().jid
+    links = {share(s, s.name.encode(), carol): s.name.encode() for s in nodes}
+    a.ctl("backup", "--all", tmp_path / "backup")
+    a.ctl("account", "unregister", carol)
+    until(lambda: not any(map(files_of, nodes)))
+    for s in a, c:
+        s.stop()
+    b.ctl("restore", "--force", "--rows-only", tmp_path / "backup")
+    for s in a, c:
+        s.start()
+    nodes.meet()
+    assert all({link: get(s, link).body for link in links} == links for s in nodes)
+    c.ctl("backup", "--all", tmp_path / "next")
+    until_safe(a)
+
+
+@pytest.mark.real_time("runs a shell script")
+def test_the_files_of_a_restored_account_stay_on_two_nodes(nodes: Any, tmp_path: Any) -> None:
+    a, b, c = nodes
+    carol = a.account().jid
+    kept = {share(s, s.name.encode(), carol): s.name.encode() for s in nodes}
+    a.ctl("backup", "--all", tmp_path / "backup")
+    share(c, b"later", carol)
+    c.stop()
+    a.ctl("account", "unregister", carol)
+    script = os.path.join(os.path.dirname(__file__), "../../../etc/meerkat-restore-account")
+    subprocess.run([script, "-c", b.path("meerkat.yml"), tmp_path / "backup", carol], check=True, timeout=100,
+                   env={**os.environ, "PATH": b.build + ":" + os.environ["PATH"]}, stdin=subprocess.DEVNULL)
+    c.start()
+    nodes.meet()
+    until_safe(a)
+    for s in nodes:
+        s.ctl("upload", "clean")
+    assert all(len(holders(nodes, content)) >= 2 for content in kept.values())
+    assert holders(nodes, b"later") == []
+    for s in nodes:
+        shutil.rmtree(s.path("data", "upload"), ignore_errors=True)
+    assert len(a.ctl_json("upload", "remove-missing")) == 3
+    assert {get(a, link).status for link in kept} == {404} and "remove-missing" not in str(a.command("check"))

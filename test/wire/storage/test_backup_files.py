@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import pathlib
 import shutil
 import sqlite3
 import stat
@@ -205,6 +206,27 @@ def test_a_server_in_another_place_keeps_its_configuration(old, lost, make_serve
     assert photo_at(new, old.slot) == (200, PHOTO)
     assert read(new, "meerkat.yml") == settings and os.listdir(old.folder) == []
     write(old, "log", "")
+
+
+@pytest.mark.parametrize("is_running", [True, False])
+def test_rows_only_adds_the_missing_uploads_and_changes_no_file(old, tmp_path, is_running):
+    photo, = pathlib.Path(old.path("data/upload")).glob("*/*/*")
+    kept, = old.ctl_json("upload", "slot", old.anna.jid, "kept.txt", 5)
+    assert put(old, kept, b"12345", old.domain) == 201
+    old.ctl("backup", "--all", tmp_path / "all")
+    photo.unlink()
+    other, = photo.parent.iterdir()
+    other.write_text("54321")
+    shutil.rmtree(old.path("data/notes"))
+    if not is_running:
+        old.stop()
+    old.ctl("restore", "--force", "--rows-only", "--dry-run", tmp_path / "all")
+    assert not photo.exists()
+    old.ctl("restore", "--force", "--rows-only", tmp_path / "all")
+    if not is_running:
+        old.start()
+    assert photo_at(old, old.slot) == (200, PHOTO) and photo_at(old, kept) == (200, b"54321")
+    assert set(photo.parent.iterdir()) == {photo, other} and not os.path.exists(old.path("data/notes"))
 
 
 @pytest.mark.parametrize("why", ["not empty", "damaged"])
