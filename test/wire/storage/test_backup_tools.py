@@ -5,10 +5,12 @@ import os
 import pathlib
 import re
 import shutil
+import sqlite3
 import subprocess
 
 import pytest
 
+from mk.backends import until
 from support import history, oidc
 from support.leavers import Person, Staff, needs_slapd, serving
 from support.mam import all_bodies, talk
@@ -170,6 +172,85 @@ def test_an_account_returns_with_her_files_and_on_confirmation_with_her_ties(sit
     assert restore(s, anna, "--update").returncode == 0 and subscriptions(s, anna)["bert"] == "both"
     assert "new holder" in restore(s, cleo, "--update").stderr and subscriptions(s, cleo) == {}
     assert restore(s, cleo, "--update", "--same-holder").returncode == 0 and "anna" in subscriptions(s, cleo)
+
+
+@pytest.mark.parametrize("removal", ["account unregister", "storage erase"])
+def test_restored_files_are_missed_and_removed_like_others(site, tmp_path, removal):
+    s, anna = site, site.people[0]
+    links = [share(s, b"%d" % k, anna) for k in range(3)]
+    s.ctl("backup", "--all", s.path("backup"))
+    for _ in range(2):
+        s.ctl(*removal.split(), anna)
+        until(lambda: not list(tmp_path.glob("files/*/*/*")))
+        assert restore(s, anna, "--update").returncode == 0
+        s.ctl("upload", "clean")
+        assert [get(s, link).body for link in links] == [b"0", b"1", b"2"]
+    shutil.rmtree(tmp_path / "files")
+    assert "3 uploaded files missing" in s.ctl("backup", "--all", s.path("next"), check=False).stderr
+    assert len(s.ctl_json("upload", "remove-missing")) == 3
+    s.ctl("backup", "--all", s.path("next"))
+
+
+def test_a_removal_that_is_repeated_late_spares_restored_files(make_server):
+    """The core repeats its call to a plugin that was off, or has failed, while it has a note of that."""
+    s = make_server({"storage": {"default": "sqlite"}}, start=False)
+    s.http = s.add_http()
+    s.config["host_types"]["people"]["plugins"]["upload"] = {}
+    anna = s.start().account().jid
+    link = share(s, b"photo", anna)
+    s.ctl("backup", "--all", s.path("backup"))
+    s.ctl("account", "unregister", anna)
+    assert restore(s, anna).returncode == 0
+    s.stop()
+    with contextlib.closing(sqlite3.connect(s.path("data", "meerkat.db"), isolation_level=None)) as db:
+        db.execute("INSERT INTO erasure_missed (scope, step, target, address, kind, erased, _version) "
+                   "VALUES ('*', 2, 'upload_file', ?, 1, 1, 1)", [anna])
+        s.start()
+        until(lambda: not db.execute("SELECT * FROM erasure_missed").fetchall())
+    s.ctl("upload", "clean")
+    assert get(s, link).body == b"photo"
+
+
+def test_an_account_that_exists_is_told_of_update_and_of_no_loss(site):
+    anna = site.people[0]
+    link = share(site, b"photo", anna)
+    site.ctl("backup", "--all", site.path("backup"))
+    site.ctl("upload", "remove", link)
+    done = restore(site, anna, "--yes")
+    assert (done.returncode, done.stderr) == (0, "") and "--update" in done.stdout
+    assert get(site, link).status == 404
+    done = restore(site, anna, "--yes", "--update")
+    assert (done.returncode, done.stderr) == (0, "") and "--update" not in done.stdout
+    assert get(site, link).body == b"photo"
+
+
+@pytest.mark.parametrize("kind, host", [("muc", "rooms."), ("muc-light", "light.")])
+def test_a_room_that_exists_gets_its_purged_history_back(site, connect, kind, host):
+    def say(text):
+        c.send(f"<message type='groupchat' id='{text[0]}' to='{room}'><body>{text}</body></message>")
+        c.until(lambda e: e.get("id") == text[0])
+    s, (anna, bert, cleo, _) = site, site.people
+    room = "hall@" + host + s.domain
+    s.ctl(kind, "create", room, anna, "roomname=blue")
+    s.ctl(kind, "affiliation", room, bert, "member")
+    c = connect(s.accounts[0], server=s, presence="")
+    if kind == "muc":
+        c.send("<presence to='%s/anna'><x xmlns='http://jabber.org/protocol/muc'/></presence>" % room)
+    say("older")
+    s.ctl("backup", s.path("backup"))
+    s.ctl(kind, "config", room, "roomname=green")
+    s.ctl(kind, "affiliation", room, bert, "none")
+    s.ctl(kind, "affiliation", room, cleo, "member")
+    s.ctl("mam", "purge", room, "0")
+    say("newer")
+    assert "--update" in restore(s, room).stderr
+    for options in ["--dry-run"], [], []:
+        done = restore(s, room, "--update", *options)
+        assert done.returncode == 0, done.stderr
+        texts = re.findall("older|newer", " ".join(map(str, s.ctl_json("mam", "messages", room))))
+        assert sorted(texts) == ["newer", "older"][:1 if options else 2], done.stdout
+    assert affiliations(s, room) == {"anna": "owner", "cleo": "member"}
+    assert "green" in s.ctl(kind, "config", room).stdout
 
 
 def test_a_backup_without_files_still_restores_the_account(site):
