@@ -98,6 +98,7 @@ static bool read_user(struct mk_store *st, const struct mk_jid *user, struct mk_
 	return mk_query(st, &table, partition, &all, rows) == MK_STORE_OK;
 }
 
+__attribute__((nonnull))
 int grants_put(struct mk_store *st, const struct mk_jid *user, const char *entity,
 	const char *namespaces)
 {
