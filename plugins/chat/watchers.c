@@ -18,6 +18,8 @@
 #include "../lib/json-members/json_members.h"
 
 #define RESOURCE "event-stream"
+#define NS_GROUP_CONFIG "urn:xmpp:muclight:0#configuration"
+#define NS_CONVERSATION "erlang-solutions.com:xmpp:inbox:0#conversation"
 #define LINGER_MS 5000   /* so that she does not go offline while she renews her token */
 #define CLIENTS_MAX 2000 /* of others, that are known to be online */
 #define PRIO_ARCHIVED_IN (MK_PRIO_LAST + 5)
@@ -158,6 +160,31 @@ static void tell_typing(struct account *a, const struct mk_ev_stanza *ev, bool i
 	tell_event(a, NULL, (struct event){ "typing", .data = data });
 }
 
+static void tell_chat(struct account *a, const struct mk_jid *with, bool is_for_own)
+{
+	const enum chat_type type = chat_type_of(a->inst, with);
+
+	if (type == CHAT_UNSUPPORTED)
+		return;
+	struct mk_json *data = mk_json_object();
+
+	json_put_str(data, "chat", mk_jid_bare(with));
+	put_text(data, "type", type == CHAT_GROUP ? "group" : "direct");
+	tell_event(a, NULL, (struct event){ "chat", data, .is_for_own = is_for_own });
+}
+
+/* The inbox tells her sessions, from her bare address, when a chat is muted, archived or unread again. */
+static void tell_settings(struct account *a, const struct mk_ev_stanza *ev)
+{
+	const struct mk_elem *change = mk_elem_child(mk_stanza_elem(ev->stanza), "x", NS_CONVERSATION);
+	struct mk_jid *with = NULL;
+
+	if (change != NULL && mk_jid_eq(ev->from, mk_entity_jid(a->entity)) &&
+		mk_jid_parse(mk_strz(mk_elem_attr(change, "jid")), &with) == 0)
+		tell_chat(a, with, true);
+	mk_jid_unref(&with);
+}
+
 static void tell_message(struct account *a, const struct mk_ev_stanza *ev, bool is_incoming)
 {
 	const struct mk_elem *message = mk_stanza_elem(ev->stanza);
@@ -169,6 +196,8 @@ static void tell_message(struct account *a, const struct mk_ev_stanza *ev, bool 
 	/* What she writes to a group comes back from it. */
 	if (type != (is_group ? CHAT_GROUP : CHAT_DIRECT) || (is_group && !is_incoming))
 		return;
+	if (is_group && mk_jid_is_bare(ev->from) && mk_elem_child(message, "x", NS_GROUP_CONFIG) != NULL)
+		tell_chat(a, ev->from, false);
 	const int64_t id = mk_stanza_uid(ev->stanza);
 	struct mk_json *form = mk_chat_json(message, mk_jid_bare(mk_entity_jid(a->entity)), id);
 
@@ -241,6 +270,8 @@ static enum mk_verdict on_out(struct mk_inst *, struct mk_ev_stanza *ev)
 		return MK_NEXT;
 	if (ev->match == MK_M_IQ)
 		mk_send_error(ev->stanza, mk_session_jid(a->session), MK_ERR_SERVICE_UNAVAILABLE, NULL);
+	else if (ev->match == MK_M_MESSAGE)
+		tell_settings(a, ev);
 	else if (!mk_jid_bare_eq(ev->from, mk_session_jid(a->session)))
 		note_presence(a, ev->from, mk_stanza_type(ev->stanza) != MK_TYPE_UNAVAILABLE);
 	return MK_NEXT;
@@ -484,6 +515,7 @@ int watchers_load(struct mk_module *m)
 
 int watchers_start(struct mk_inst *i)
 {
+	const uint32_t stanzas = MK_M_MESSAGE | MK_M_PRESENCE | MK_M_IQ;
 	int r;
 
 	if ((r = mk_cluster_handle_read_only(i, ASK_WATCH, 1, on_watch)) < 0 ||
@@ -493,7 +525,7 @@ int watchers_start(struct mk_inst *i)
 		(r = mk_on_stanza_in(i, PRIO_ARCHIVED_IN, MK_M_MESSAGE, on_written)) < 0 ||
 		(r = mk_on_stanza_recovered(i, PRIO_ARCHIVED, MK_M_MESSAGE, on_written)) < 0 ||
 		(r = mk_on_stanza_deliver(i, PRIO_ARCHIVED, MK_M_MESSAGE, on_received)) < 0 ||
-		(r = mk_on_stanza_out(i, MK_PRIO_REWRITE, MK_M_PRESENCE | MK_M_IQ, on_out)) < 0 ||
+		(r = mk_on_stanza_out(i, MK_PRIO_REWRITE, stanzas, on_out)) < 0 ||
 		(r = mk_on_session_close(i, MK_PRIO_ROUTED + 1, on_close)) < 0 ||
 		(r = mk_cluster_watch(i, on_node)) < 0)
 		return r;

@@ -335,8 +335,8 @@ static void add_operation(struct mk_arena *a, struct mk_json *paths, struct mk_j
 	add_arguments(a, op, r);
 	if (mk_streq(name, MK_EVENT_STREAM_COMMAND))
 		add_answers(op, r, "text/event-stream", "Server-sent events, with these types of data: entry "
-			"(Entry), typing (Typing), online (OnlineState), changed (ChangedGroups), reset and "
-			"ready (empty objects).", type_schema(a, "text"));
+			"(Entry), typing (Typing), online (OnlineState), chat (ChangedChat), changed "
+			"(ChangedGroups), reset and ready (empty objects).", type_schema(a, "text"));
 	else
 		add_answers(op, r, API_JSON, "What the command answers.",
 			result_schema(a, schemas, id, mk_json_get(r->command, "result")));

@@ -74,6 +74,9 @@ const struct shape shapes[] = {
 	{ "OnlineState", "Somebody has come or gone.", FIELDS(
 		{ "jid", "text", NULL },
 		{ "online", "bool", NULL }), NULL },
+	{ "ChangedChat", "A chat whose title, data or settings have changed.", FIELDS(
+		{ "chat", "text", "The address of the other person, or of the group." },
+		{ "type", "ChatType", NULL }), NULL },
 	{ "ChangedGroups", "What a resumed event stream knows of the user's groups.", FIELDS(
 		{ "changed", "text[]", "Those that may have new entries." },
 		{ "groups", "text[]", "All that she is in." }), NULL },

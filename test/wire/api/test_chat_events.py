@@ -125,6 +125,38 @@ def test_typing(s: Any, stream: Open, connect: Any) -> None:
     assert alice.history(bob) == [] and [e["kind"] for e in alice.history(group)] == ["members"] * 2
 
 
+def test_a_new_title_or_new_data_is_told_to_the_members(s: Any, stream: Open) -> None:
+    alice, bob = App(s), App(s)
+    group = Group(s, alice, bob)
+    streams = [stream(app).ready() for app in (alice, bob, backend(bob))]
+    for change in {"name": "Hike"}, {"data": {"km": 12}}:
+        alice.ok("PATCH", "/light-rooms/" + group.jid, change)
+        for one in streams:
+            assert one.until("chat")[-1][1] == {"chat": group.jid, "type": "group"}
+        assert bob.ok("GET", "/light-rooms/" + group.jid).items() >= change.items()
+    assert so_far(streams[1], bob) == []
+    alice.ok("PATCH", "/light-rooms/" + group.jid, {"name": "Missed"})
+    streams[0].until("chat")
+    assert data_of(stream(bob, streams[1].cursor).until("ready"), "changed")[0]["changed"] == [group.jid]
+
+
+def test_muting_and_archiving_are_told_to_her_alone(s: Any, stream: Open, connect: Any) -> None:
+    alice, bob = App(s), App(s)
+    group = Group(s, alice, bob)
+    alice.entry(bob, bob.send(alice, "hello"))
+    hers, his = stream(alice).ready(), stream(bob).ready()
+    for chat, type_, change in (bob, "direct", {"mute": 60}), (group, "group", {"box": "archive"}):
+        alice.ok("PATCH", "/chats/" + chat.jid, change)
+        assert hers.until("chat")[-1][1] == {"chat": chat.jid, "type": type_}
+    phone = connect(bob.account, server=s)
+    for to in alice.jid, alice.jid + "/event-stream", group.jid:
+        phone.send(f"<message to='{to}' type='{'groupchat' if to == group.jid else 'normal'}'>"
+                   f"<x xmlns='erlang-solutions.com:xmpp:inbox:0#conversation' jid='{bob.jid}'/>"
+                   "<x xmlns='urn:xmpp:muclight:0#configuration'/></message>")
+    phone.ping()
+    assert data_of(so_far(hers, alice) + so_far(his, bob), "chat") == []
+
+
 # ---- resuming -----------------------------------------------------------------------------------
 
 @pytest.mark.parametrize("by", ["header", "query"])
@@ -227,6 +259,15 @@ def test_she_stays_online_while_she_renews_her_token(s: Any, stream: Open) -> No
     stream(alice).ready()
     time.sleep(10)
     assert so_far(his, bob) == []
+
+
+def test_the_backend_learns_when_she_was_last_online(stream: Open) -> None:
+    with site(last={}) as server:
+        alice, bob = App(server), App(server)
+        stream(alice).ready().close()
+        time.sleep(10)
+        assert backend(alice).ok("GET", "/last")["time"]
+        assert App(server, alice.account, bob.who)("GET", "/last")[0] == 403
 
 
 @pytest.mark.parametrize("who", ["administrator", "token", "her read-only token"])

@@ -123,6 +123,8 @@ def test_streamed_events_have_their_types(shared):
             contextlib.closing(Stream(alice, his.cursor)) as hers:
         got = hers.until("online")
         bob.ok("PUT", "/chats/%s/typing" % group.jid)
+        alice.ok("PATCH", "/light-rooms/" + group.jid, {"name": "New"})
+        got += hers.until("chat")
         bob.send(group, "a")
         got += hers.until("entry", kind="message")
     answer = document.operations["chat_events"]["responses"]["200"]
