@@ -786,20 +786,49 @@ MEMBER_COMMAND(members, "muc-light members", "GET /accounts/{user}/light-rooms/{
 	return cmd_storage_error(c, err);
 }
 
-MEMBER_COMMAND(leave, "muc-light leave", "DELETE /accounts/{user}/light-rooms/{room}",
-	"Lets a member leave a room.", member_args, .result = NULL)
+/* Lets the user add somebody (AFF_MEMBER) or remove him (AFF_NONE), unless he is in or out already. */
+static int move_member(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, const struct mk_jid *whom,
+	enum aff to)
 {
-	struct wish w;
 	int err;
 	struct room *r = read_own_room(i, c, st, &err);
 
 	if (r == NULL)
 		return err;
+	const bool is_in = affs_of(&r->occupants, whom) != AFF_NONE;
+
 	room_unref(&r);
-	w = wish_of(c, AFFILIATE);
+	if (is_in == (to != AFF_NONE))
+		return 0;
+	struct wish w = wish_of(c, AFFILIATE);
+	struct mk_jid *bare = mk_jid_to_bare(whom);
+
 	w.by = mk_jid_to_bare(mk_cmd_arg_jid(c, "user"));
-	affs_add(&w.affs, w.by, AFF_NONE, 0);
+	affs_add(&w.affs, bare, to, 0);
+	mk_jid_unref(&bare);
 	return wanted(i, c, st, &w);
+}
+
+static int not_a_user(struct mk_cmd *c, const struct mk_jid *j)
+{
+	return mk_cmd_fail(c, -MK_EJID, "%s is not the address of a user", mk_jid_full(j));
+}
+
+MEMBER_COMMAND(leave, "muc-light leave", "DELETE /accounts/{user}/light-rooms/{room}",
+	"Lets a member leave a room.", member_args, .result = NULL)
+{
+	return move_member(i, c, st, mk_cmd_arg_jid(c, "user"), AFF_NONE);
+}
+
+static const struct mk_arg kick_args[] = { MEMBER_ARGS,
+	{ "member", MK_ARG_JID | MK_ARG_ANYBODY, false, "the user to remove" }, { 0 } };
+MEMBER_COMMAND(kick, "muc-light kick", "DELETE /accounts/{user}/light-rooms/{room}/members/{member}",
+	"Lets an owner remove a member. For somebody who is not in the room, it does nothing.", kick_args,
+	.result = NULL)
+{
+	const struct mk_jid *member = mk_cmd_arg_jid(c, "member");
+
+	return is_user(i, member) ? move_member(i, c, st, member, AFF_NONE) : not_a_user(c, member);
 }
 
 static const struct mk_arg moderate_args[] = { MEMBER_ARGS, ID_ARG, { 0 } };
@@ -824,24 +853,8 @@ MEMBER_COMMAND(invite, "muc-light invite", "POST /accounts/{user}/light-rooms/{r
 	"in the room already keeps their affiliation.", invite_args, .result = NULL)
 {
 	const struct mk_jid *guest = mk_cmd_arg_jid(c, "guest");
-	struct room *r;
-	struct wish w;
-	bool is_in;
-	int err;
 
-	if (!is_user(i, guest))
-		return mk_cmd_fail(c, -MK_EJID, "%s is not the address of a user", mk_jid_full(guest));
-	r = read_own_room(i, c, st, &err);
-	if (r == NULL)
-		return err;
-	is_in = affs_of(&r->occupants, guest) != AFF_NONE;
-	room_unref(&r);
-	if (is_in)
-		return 0;
-	w = wish_of(c, AFFILIATE);
-	w.by = mk_jid_ref(mk_cmd_arg_jid(c, "user"));
-	affs_add(&w.affs, guest, AFF_MEMBER, 0);
-	return wanted(i, c, st, &w);
+	return is_user(i, guest) ? move_member(i, c, st, guest, AFF_MEMBER) : not_a_user(c, guest);
 }
 
 static const struct mk_arg configure_args[] = { MEMBER_ARGS,
@@ -871,4 +884,4 @@ const struct mk_command *const light_commands[] = { &command_list, &command_coun
 	&command_invite, &command_configure, &command_info, &command_affiliation,
 	&command_config, &command_create, &command_destroy, &command_delete, &command_joined,
 	&command_members, &command_leave, &command_moderate, &command_set, &command_change, &command_start,
-	NULL };
+	&command_kick, NULL };

@@ -195,8 +195,8 @@ def test_a_rule_that_passes_some_stanzas_leaves_a_room_open(site):
 # What users may change by a command, although no setting restricts it, or only stanzas of theirs do it.
 UNRESTRICTED = """account logout, api-token create, api-token revoke, auth-token request, auth-token revoke,
     fast revoke, http logout, inbox empty-bin, invite own-revoke, last set, muc enter, muc invite, muc leave,
-    muc-light leave, muc-light moderate, offline purge, presence set, push remove, roster remove,
-    session kick, vcard remove, vcard set"""
+    muc-light kick, muc-light leave, muc-light moderate, offline purge, presence set, push remove,
+    roster remove, session kick, vcard remove, vcard set"""
 FOR_USERS = "(Lets|Whether) users|(Users|Members) (may|can)"
 # Switches for users that only one way in has.
 ONE_WAY = {("certificates", "additions"), ("mam", "preferences"), ("muc-light", "blocking")}

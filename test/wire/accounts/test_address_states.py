@@ -222,7 +222,7 @@ NEED_HER_SOURCE = {"account check", "account confirm", "invite reset", "device-p
 ANY_ADDRESS = {"storage export", "storage erase", "extdisco list", "pubsub list", "http logins", "admin code",
                "admin code-prepare", "admin code-status", "admin code-remove", "muc create",
                "muc-light create", "muc-light member", "muc-light invite", "muc-light configure",
-               "muc-light joined", "muc-light members", "muc-light leave"}
+               "muc-light joined", "muc-light members", "muc-light leave", "muc-light kick"}
 # These find nothing to undo if an earlier command has failed.
 UNDO = {"admin revoke", "group remove"}
 
@@ -232,7 +232,7 @@ def codes_for(s, person):
     group, found = next(names), {}
     s.ctl("group", "create", DOMAIN, group)
     values = {**VALUES, "domain": DOMAIN, "group": group, "days": 300, "size": 1,
-              **dict.fromkeys(("to", "contact", "guest", "person"), "other@" + DOMAIN)}
+              **dict.fromkeys(("to", "contact", "guest", "person", "member"), "other@" + DOMAIN)}
     for c in sorted(s.command("commands")["rows"], key=lambda c: ORDER.get(c["name"], 0)):
         needed = [a["name"] for a in c["args"] if not a["optional"] or a["name"] == "text"]
         hers = [a["name"] for a in c["args"] if a["type"] == "jid" and a["name"] in PEOPLE_ARGUMENTS

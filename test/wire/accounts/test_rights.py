@@ -55,7 +55,7 @@ d roster-add roster-subscription
 d muc-list muc-info muc-occupants muc-config muc-affiliation muc-kick muc-role muc-create muc-destroy
 d muc-light-list muc-light-info muc-light-affiliation muc-light-config muc-light-create
 d muc-light-destroy muc-light-delete-message
-da muc-light-joined muc-light-members muc-light-leave muc-light-moderate
+da muc-light-joined muc-light-members muc-light-leave muc-light-moderate muc-light-kick
 d muc-headcount muc-password muc-light-count message-write
 da muc-invite muc-listed muc-light-member muc-light-invite muc-light-configure
 da muc-open muc-enter muc-leave muc-say muc-people muc-members mam-room

@@ -65,6 +65,22 @@ def test_only_an_owner_deletes_and_only_messages(s: Any) -> None:
     assert bob.texts(group) == stranger.texts(other) == ["stays"]
 
 
+def test_an_owner_removes_a_member(s: Any) -> None:
+    alice, bob, carol, stranger = App(s), App(s), App(s), App(s)
+    members = "/light-rooms/%s/members" % Group(s, alice, bob, carol).jid
+
+    def remove(by: App, whom: str) -> int:
+        return int(by("DELETE", members + "/" + whom)[0])
+
+    assert [remove(bob, carol.jid), remove(bob, alice.jid), remove(stranger, bob.jid)] == [403, 403, 404]
+    assert remove(App(s, alice.account, bob.who), carol.jid) == 403
+    assert remove(alice, s.domain) == 400
+    assert len(alice.ok("GET", members)["items"]) == 3
+    assert [remove(alice, bob.jid), remove(alice, bob.jid), remove(carol, carol.jid)] == [204] * 3
+    assert [row["jid"] for row in alice.ok("GET", members)["items"]] == [alice.jid]
+    assert bob("GET", members)[0] == 404
+
+
 def test_a_user_lists_her_groups_and_their_members_and_leaves(s: Any) -> None:
     alice, bob, carol = App(s), App(s), App(s)
     first, second = sorted((Group(s, alice, bob), Group(s, carol, bob)), key=lambda g: g.jid)

@@ -11,7 +11,7 @@ SINGLE = {
     "account resume", "admin code-remove", "admin password-remove", "admin revoke", "announce motd-remove",
     "api-token revoke", "auth-token revoke", "backups remove", "chat remove", "cluster forget",
     "group remove", "http logout", "invite own-revoke", "upload delete-file",
-    "muc-light delete-message", "muc-light leave", "muc-light moderate",
+    "muc-light delete-message", "muc-light kick", "muc-light leave", "muc-light moderate",
     "muc kick", "muc leave", "push remove", "register welcome-remove", "roster remove", "session kick",
     "invite revoke", "region remove", "s2s unblock", "upload remove", "vcard remove", "webhook revoke"}
 

@@ -17,7 +17,7 @@ from support.grown.watch import Watch
 
 VALUES = {
     **dict.fromkeys(("jid", "user", "address", "account", "owner", "from"), ANN),
-    **dict.fromkeys(("to", "contact", "guest", "with", "person"), BOB),
+    **dict.fromkeys(("to", "contact", "guest", "with", "person", "member"), BOB),
     "domain": DOMAIN, "room": HALL.jid, "password": PASSWORD, "group": "staff", "type": "people",
     "node": BLOG.node, "client": "desk", "nick": "bob", "role": "visitor", "show": "away", "size": "1",
     "subscription": "both", "time": "2020-01-01T00:00:00Z", "element": "<y xmlns='urn:example:y'/>",
@@ -112,6 +112,7 @@ LAST = f"""
     storage erase u100003@{DOMAIN}
     last remove-old {DOMAIN} --days 1 --limit 3
     muc destroy
+    muc-light kick
     muc-light leave
     muc-light destroy
     account unregister
