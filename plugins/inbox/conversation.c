@@ -80,6 +80,16 @@ static void look_job(struct mk_inst *, struct mk_store *st, void *data)
 	l->left_n = n;
 }
 
+static void look_free(void *look)
+{
+	struct look *l = look;
+
+	mk_stanza_unref(&l->cause);
+	mk_jid_unref(&l->account);
+	mk_arena_free(&l->arena);
+	mk_free(l);
+}
+
 static void looked(struct mk_inst *, void *data)
 {
 	struct look *l = data;
@@ -89,10 +99,7 @@ static void looked(struct mk_inst *, void *data)
 		tell(e, &l->left[k], NULL, NULL, NULL);
 	if (l->has_failed && l->cause == NULL)
 		news_archive(l->account, l->with);
-	mk_stanza_unref(&l->cause);
-	mk_jid_unref(&l->account);
-	mk_arena_free(&l->arena);
-	mk_free(l);
+	look_free(l);
 }
 
 void archive_look(struct mk_inst *i, const struct mk_entity *e, struct mk_str with)
@@ -106,6 +113,25 @@ void archive_look(struct mk_inst *i, const struct mk_entity *e, struct mk_str wi
 	l->arena = mk_arena_new();
 	l->with = (struct mk_str){ mk_arena_strndup(l->arena, with.p, with.n), with.n };
 	mk_job(i, look_job, looked, l);
+}
+
+static void tell_posted(struct mk_inst *i, struct mk_entity *, const struct mk_jid *, void *look)
+{
+	looked(i, look);
+}
+
+void tell_from_job(struct mk_inst *i, const struct mk_jid *account, const struct entry *e)
+{
+	struct look *l = mk_alloc(sizeof *l);
+
+	l->account = mk_jid_to_bare(account);
+	l->arena = mk_arena_new();
+	l->left = mk_arena_alloc(l->arena, sizeof *l->left);
+	l->left[l->left_n++] = (struct entry){
+		.with = { mk_arena_strndup(l->arena, e->with.p, e->with.n), e->with.n },
+		.box = { mk_arena_strndup(l->arena, e->box.p, e->box.n), e->box.n },
+		.unread = e->unread, .muted = e->muted };
+	mk_entity_post(i, l->account, tell_posted, l, look_free);
 }
 
 static bool settle_job(struct mk_inst *i, struct mk_store *st, void *data)

@@ -291,6 +291,8 @@ void archive_look(struct mk_inst *i, const struct mk_entity *e, struct mk_str wi
 /* Runs settle() in a job, and tells clients what has left the archive. The journal keeps `cause` until then.
  * At the account's home. */
 void settle_and_tell(struct mk_inst *i, const struct mk_jid *account, struct mk_stanza *cause);
+/* In a job: tells her clients the conversation's properties. */
+void tell_from_job(struct mk_inst *i, const struct mk_jid *account, const struct entry *e);
 
 /* ---- inbox.c ------------------------------------------------------------------------ */
 

@@ -128,5 +128,12 @@ int refusal_note(struct mk_inst *i, struct mk_store *st, const struct mk_jid *ac
 	const struct wish w = { .with = mk_jid_bare(with), .read = -1, .muted = -1, .refused = id };
 	struct entry e;
 
-	return is_exact(i) ? mk_store_failure(settle(st, account, &w, &e, NULL, NULL)) : 0;
+	if (!is_exact(i))
+		return 0;
+	const enum mk_store_status s = settle(st, account, &w, &e, NULL, NULL);
+
+	/* The error reaches at most one of her clients, and before this. */
+	if (s == MK_STORE_OK && e.unread != 0)
+		tell_from_job(i, account, &e);
+	return mk_store_failure(s);
 }

@@ -14,7 +14,7 @@ import pytest
 
 from mk.nodes import Nodes, where
 from support import chat, javascript
-from support.chat_story import Story
+from support.chat_story import UNREADING, Story
 from support.filter import judge  # noqa: F401
 from support.javascript import token
 from support.library import SEND, app, both, js, numbers, project, server  # noqa: F401
@@ -198,21 +198,54 @@ def test_reading_on_another_device_leaves_a_later_message_unread(js):
     assert js("await until(() => bob.unread < 2);\n [bob.unread, phone.unread]") == [1, 1]
 
 
-@pytest.mark.parametrize("seed", range(FIRST, LAST + 1))
-def test_a_live_and_a_fresh_client_follow_the_oracle(project, make_server, seed):
-    """Nobody tells a client of a purge, so these stories have none."""
+def start_with_http(make_server):
     s = make_server(javascript.SETTINGS, start=False)
     javascript.add_web(s)
     s.config["host_types"]["people"]["plugins"].update(
         {"chat": {}, "http-api": {"accounts": True}, "muc-light": {"message_rate": 0}})
     chat.listen(s).start()
+    return s
+
+
+@pytest.mark.parametrize("hers", ["automatic", "refused by HTTP", "refused in the library"])
+def test_a_message_of_hers_that_reads_nothing_leaves_the_count(project, make_server, hers):
+    s = start_with_http(make_server)
+    alice, bob = chat.App(s), chat.App(s)
+    with app(project, s) as js:
+        js.add("phone", bob.account)
+        js.add("tablet", bob.account)
+        alice.send(bob, "one")
+        alice.send(bob, "two")
+        js("until(() => phone.unread === 2 && tablet.unread === 2)")
+        if hers != "automatic":
+            alice.ok("PUT", "/blocks/" + bob.jid)
+        if hers == "refused in the library":
+            js("phone.chats[0].send('away').catch(() => {})")
+        else:
+            bob.send(alice, "away", **({"automatic": True} if hers == "automatic" else {}))
+        js("until(() => [phone, tablet].every((c) => c.chats[0].last.text === 'away' && c.unread === 2))")
+        alice.ok("DELETE", "/blocks/" + bob.jid)
+        js("await phone.chats[0].markRead();\n until(() => phone.unread + tablet.unread === 0)")
+
+
+def test_a_message_that_her_own_server_refuses_leaves_the_count(js):
+    js.pair("direct")
+    js("await a.send('Hi'); await until(() => bob.unread === 1); await bob.block(alice.user);\n"
+       "await b.send('Go away').catch(() => {});\n"
+       "until(() => b.messages.at(-1).status === 'failed' && bob.unread === 1)")
+
+
+@pytest.mark.parametrize("seed", range(FIRST, LAST + 1))
+def test_a_live_and_a_fresh_client_follow_the_oracle(project, make_server, seed):
+    """Nobody tells a client of a purge, so these stories have none."""
+    s = start_with_http(make_server)
     people = [chat.App(s) for _ in range(3)]
     watched = people[seed % 2]
     with app(project, s) as js:
         js.add("live", watched.account)
         js("void (globalThis.view = (client) => JSON.stringify([client.unread, client.chats.filter("
            "(c) => c.last).map((c) => [c.address, c.unread, c.last.text, c.last.id])]))")
-        story = Story(s, seed, people, purges=False)
+        story = Story(s, seed, people, purges=False, more=UNREADING)
         for step in range(1, 61):
             story.step()
             if step % 4:

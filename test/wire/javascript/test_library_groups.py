@@ -117,6 +117,8 @@ def test_a_search_finds_what_the_chat_says_now_and_jumps_there(js, type_):
               const message = await chat.jumpTo(result);
               [message.id === first.id, message.text, chat.messages.includes(message), texts(chat).slice(5)]
               """) == [True, "price twelve", True, numbers(0, 300)]
+    assert js("[found.results[0].time, found.results[0].edited]") == [
+        js("tablet.chats[0].messages[0].time"), True]
     # At once, whatever the index has.
     assert js("await a.delete(first);\n (await a.search('twelve')).results") == []
     assert js("const [chat] = tablet.chats; await until(() => chat.messages[0].deleted);\n"

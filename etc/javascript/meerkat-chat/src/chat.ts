@@ -107,6 +107,8 @@ export class ChatState implements Chat {
 	/** The id of the last message that was counted, and the last id that a read position has named. */
 	#lastId?: string;
 	#markedId?: string;
+	/** The key of the user's last entry that has cleared the count. */
+	#clearedBy?: string;
 
 	constructor(address: string, type: Header["type"], host: Host) {
 		this.address = address;
@@ -135,6 +137,7 @@ export class ChatState implements Chat {
 			failed: (item, error) => {
 				this.#errors.set(item.key, error);
 				this.#timeline.add(item);
+				this.#restoreCount(item.key);
 				// The attempt has listed a group that the user is not in.
 				if (type === "group" && error.reason === "item-not-found") host.list().remove(this);
 				this.#changed();
@@ -471,6 +474,7 @@ export class ChatState implements Chat {
 		const key = keyOf(this.#host.user, clientId);
 		if (this.#outbox.refuse(key, error) || this.#errors.has(key)) return;
 		this.#errors.set(key, error);
+		this.#restoreCount(key);
 		this.#changed();
 		this.#host.report(error);
 	}
@@ -651,7 +655,7 @@ export class ChatState implements Chat {
 		this.#host.checkStarted();
 		const done = this.#outbox.add(item);
 		this.#host.saved?.put(item);
-		if (!item.mayBeRepeat) this.#count(item.entry);
+		if (!item.mayBeRepeat) this.#count(item);
 		else if (item.entry.kind === "message") this.#host.list().lift(this);
 		this.#changed();
 		this.flush();
@@ -672,7 +676,7 @@ export class ChatState implements Chat {
 		item.sentAfter ??= Math.max(this.#host.since(), this.#row?.stamp ?? 0);
 		this.#host.saved?.put(item);
 		// The count may have been read from the inbox since the entry was made.
-		this.#count(entry);
+		this.#count(item);
 	}
 
 	/** Takes note of an entry that the server has sent, in whichever way. */
@@ -681,7 +685,7 @@ export class ChatState implements Chat {
 		if (this.#timeline.isRefused(item) || !this.#timeline.see(item)) return;
 		const isOwn = this.#outbox.settle(key) || this.#errors.delete(key);
 		const isLive = stamp === undefined && key !== this.#row?.last?.key;
-		if (isLive) this.#count(entry);
+		if (isLive) this.#count(item);
 		const isListed = stamp !== undefined && stamp <= (this.#row?.stamp ?? this.#host.since());
 		if (!isListed) this.#recount(entry, isLive);
 		if (entry.kind === "message") this.#typing.set(entry.from, false);
@@ -701,8 +705,18 @@ export class ChatState implements Chat {
 		else if (isMissed || this.#roleIn(entry)) this.#host.list().reread("all");
 	}
 
+	/** An entry that has failed has read nothing. A server that has to undo that tells so later. */
+	#restoreCount(key: string): void {
+		if (key === this.#clearedBy) this.#host.list().reread(this);
+	}
+
+	#clearCount(key: string): void {
+		if (this.unread > 0) this.#clearedBy = key;
+		this.unread = 0;
+	}
+
 	/** Anticipates the server's inbox, so that a new message and its reading need no query. */
-	#count(entry: Entry): void {
+	#count({ entry, key, isAutomatic }: Item): void {
 		const isOwn = entry.from === this.#host.user;
 		const role = this.#roleIn(entry);
 		if (role === "none") {
@@ -711,11 +725,12 @@ export class ChatState implements Chat {
 			this.setRow(undefined);
 			this.#host.list().remove(this);
 		} else if (entry.kind === "message") {
-			this.unread = isOwn ? 0 : this.unread + 1;
+			if (!isOwn) this.unread++;
+			else if (!isAutomatic) this.#clearCount(key);
 			this.#lastId = entry.id;
 			this.#host.list().lift(this, entry.id);
 		} else if (entry.kind === "read" && isOwn && entry.target === this.#lastId) {
-			this.unread = 0;
+			this.#clearCount(key);
 		} else {
 			return;
 		}

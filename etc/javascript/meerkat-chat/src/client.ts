@@ -501,7 +501,7 @@ export class ChatClient {
 		const isOwn = (stanza.attrs.from ?? this.user) === this.user;
 		const copy = isOwn && (stanza.getChild("sent", CARBONS) ?? stanza.getChild("received", CARBONS));
 		const message = copy ? copy.getChild("forwarded", NS.forward)?.getChild("message") : stanza;
-		// The chat was muted, archived or the like.
+		// The chat was muted or archived, or is unread again after a refusal.
 		const changed = isOwn && stanza.getChild("x", CONVERSATION)?.attrs.jid;
 		if (changed && this.#chats.has(changed)) this.#list.reread(this.#chat(changed));
 		if (!message) return;

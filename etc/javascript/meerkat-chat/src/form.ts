@@ -7,6 +7,7 @@ import type { Attachment, Content, Entry, Header, Member } from "./types.js";
 
 export const NS = {
 	affiliations: "urn:xmpp:muclight:0#affiliations",
+	automatic: "urn:meerkat:chat:automatic:0",
 	blocking: "urn:xmpp:blocking",
 	correction: "urn:xmpp:message-correct:0",
 	delay: "urn:xmpp:delay",
@@ -47,6 +48,8 @@ export interface Item {
 	turn?: number;
 	/** In what remains of a deleted message: the `client_id` of the deletion. */
 	deletion?: string;
+	/** A program has sent it in its author's name, so she has read nothing. */
+	isAutomatic?: boolean;
 }
 
 /** The server's note in the history that the recipient's side has refused the entry with that key. */
@@ -209,7 +212,8 @@ export function readItem(
 	const time = new Date(place.stamp ?? Date.now()).toISOString();
 	const entry = readKind(message, { id, client_id, cursor, chat, type, from, time });
 	const deletion = message.getChild("retracted", NS.retract)?.attrs.id;
-	return entry && { entry, key: keyOf(entry.from, client_id), stamp: place.stamp, deletion };
+	const isAutomatic = !!message.getChild("automatic", NS.automatic);
+	return entry && { entry, key: keyOf(entry.from, client_id), stamp: place.stamp, deletion, isAutomatic };
 }
 
 export function readStamp(delay: Element | undefined): number | undefined {

@@ -3,12 +3,15 @@
 
 import type { ChatState, Host } from "./chat.js";
 import { ChatError } from "./errors.js";
-import type { Item } from "./form.js";
+import { type Item, keyOf } from "./form.js";
 import { check, checkCount, checkText } from "./input.js";
 import { hasReason, inTurns, isNotFound, QUERIES_MAX, readArchive } from "./queries.js";
 import type { Search, SearchResult } from "./types.js";
 
 const PAGE = 50;
+/** An edit's message is looked for among so many entries before it, as by the REST API. */
+const TARGET_DEPTH = 1000;
+const TARGET_PAGE = 250;
 
 interface Archive {
 	/** Null stands for all direct chats. */
@@ -47,7 +50,8 @@ class ArchiveSearch implements Search {
 			while (this.results.length < wanted && this.hasMore) {
 				await this.#fillAll();
 				const newest = this.#archives.reduce((a, b) => (newestStamp(b) > newestStamp(a) ? b : a));
-				const result = this.#resultOf(newest.items.pop());
+				const result = await this.#resultOf(newest.items.at(-1));
+				newest.items.pop(); // After a failure, the next call tries it again.
 				if (result) this.results = [...this.results, result];
 			}
 		});
@@ -85,17 +89,39 @@ class ArchiveSearch implements Search {
 		}
 	}
 
-	#resultOf(item: Item | undefined): SearchResult | undefined {
+	/** The message that an edit belongs to. Some apps name the previous edit. */
+	async #originalOf({ entry: edit }: Item, target: string): Promise<Item | undefined> {
+		let before = edit.cursor ?? undefined;
+		for (let seen = 0, max = PAGE; before && seen < TARGET_DEPTH; seen += max, max = TARGET_PAGE) {
+			const range = { before, max: Math.min(max, TARGET_DEPTH - seen) };
+			const page = await this.#host
+				.online((session) => readArchive(session, this.#host.user, edit, range))
+				.catch((error) => (isNotFound(error) ? undefined : Promise.reject(error)));
+			for (const item of page?.items.reverse() ?? []) {
+				if (item.key !== keyOf(edit.from, target)) continue;
+				if (item.entry.kind !== "edit") return item;
+				target = item.entry.target;
+			}
+			before = page?.isComplete ? undefined : page?.first;
+		}
+		return undefined;
+	}
+
+	async #resultOf(item: Item | undefined): Promise<SearchResult | undefined> {
 		const entry = item?.entry;
 		if (!item || (entry?.kind !== "message" && entry?.kind !== "edit")) return undefined;
-		const { chat, type, from, time, text, files, data } = entry;
-		const client_id = entry.kind === "edit" ? entry.target : entry.client_id;
+		if (!this.#host.isChat(entry)) return undefined;
+		const { chat, type, from, text, files, data } = entry;
+		const edited = entry.kind === "edit";
+		const message = edited ? (await this.#originalOf(item, entry.target))?.entry : entry;
+		if (message?.kind !== "message" || message.deleted) return undefined;
+		const { client_id, time } = message;
 		const key = `${chat} ${from} ${client_id}`;
-		if (this.#found.has(key) || !this.#host.isChat(entry)) return undefined;
+		if (this.#found.has(key)) return undefined;
 		this.#found.add(key);
 		// Without both, the server has found the notice that stands in for data or encrypted text.
 		if ((!text && files.length === 0) || this.#host.chat(chat).isOutdated(item)) return undefined;
-		return { chat, type, from, client_id, time, text, files, data, edited: entry.kind === "edit" };
+		return { chat, type, from, client_id, time, text, files, data, edited };
 	}
 }
 

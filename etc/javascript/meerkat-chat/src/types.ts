@@ -131,7 +131,7 @@ export interface Report {
 	text?: string | null;
 }
 
-/** A message that a search has found. If it was edited, `time` is that of the edit. */
+/** A message that a search has found, in its latest form. An edit does not change its `time`. */
 export type SearchResult = Pick<
 	Message,
 	"chat" | "type" | "from" | "client_id" | "time" | "text" | "files" | "data" | "edited"
