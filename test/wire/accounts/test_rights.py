@@ -46,7 +46,8 @@ da fast-list fast-revoke auth-token-revoke
 do auth-token-request device-password-create
 da device-password-list device-password-revoke http-logins http-logout
 da chat-list chat-unread chat-set chat-history chat-send chat-edit chat-delete chat-react chat-read
-da chat-positions chat-blocks chat-block chat-unblock chat-push chat-search chat-report chat-events chat-typing
+da chat-positions chat-blocks chat-block chat-unblock chat-push chat-search chat-report
+da chat-events chat-typing
 da muc-light-start muc-light-change vcard-profile vcard-update vcard-lookup vcard-picture
 d account-put muc-light-set
 d chat-remove mam-purge-sender
