@@ -416,6 +416,9 @@ class Model:
         # Another server refuses the messages of a MUC Light room to its users (RFC 6121 8.5.2.1.1).
         need(not any(self.are_apart(a, room) for a in (me, *others)))
         added = {a for a in others if not self.blocks(a, room) and not self.blocks(a, me)} | {me}
+        for m in self.messages if not self.mongooseim else ():
+            if m.to == room:
+                m.previews |= added - members      # her inbox takes the last message from the room's archive
         members |= added
         for a in members:
             self._note(a, room, "maybe in")
