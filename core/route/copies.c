@@ -55,6 +55,12 @@ int mk_copies_hold(struct mk_inst *i, const struct mk_copy_holder *h)
 
 /* ---- what a deletion covers ------------------------------------------------------------------ */
 
+/* n 0: the deletion is not limited to the recipients of one domain. */
+static struct mk_str recipients_of(const struct mk_deletion *d)
+{
+	return d->reason == MK_DELETE_SENT ? ((const struct mk_sent_deletion *)d)->domain : MK_STR_NONE;
+}
+
 bool mk_deletion_is_of_room(const struct mk_deletion *d)
 {
 	return d->owner != NULL && mk_claim_domain(d->owner).n != 0;
@@ -105,7 +111,7 @@ static int covers(struct mk_store *st, const struct mk_deletion *d, const struct
 		return 0;
 	if (d->reason == MK_DELETE_EXPIRED)
 		return has_expired_in(d, c->domain);
-	if (d->reason == MK_DELETE_SENT && d->domain.n != 0 && !mk_str_eq(c->domain, d->domain))
+	if (recipients_of(d).n != 0 && !mk_str_eq(c->domain, recipients_of(d)))
 		return 0;
 	if (!mk_deletion_is_of_room(d))
 		return d->peer.n == 0 || has_bare(c->peer, d->peer);
@@ -192,7 +198,7 @@ static int each_account_in(struct mk_store *st, const struct mk_deletion *d, con
 static int each_page_of_all(struct mk_store *st, const struct mk_deletion *d, const struct mk_table *t,
 	page_fn *fn, uint64_t *n)
 {
-	struct mk_cursor c = { .table = t, .domain = d->reason == MK_DELETE_SENT ? d->domain : MK_STR_NONE };
+	struct mk_cursor c = { .table = t, .domain = recipients_of(d) };
 	struct mk_arena *a = mk_arena_new();
 	bool skips = true;
 	int result = 0;
@@ -332,8 +338,9 @@ static bool call_holder_once(struct mk_inst *i, const void *fns, void *first_cal
 	return call_holder(i, fns, &c->call);
 }
 
-int mk_copies_delete_sent(struct mk_store *st, const struct mk_deletion *d, uint64_t *n)
+int mk_copies_delete_sent(struct mk_store *st, const struct mk_sent_deletion *sent, uint64_t *n)
 {
+	const struct mk_deletion *d = &sent->deletion;
 	struct first_calls c = { .call = { .st = st, .d = d, .holders = ACCOUNTS | REST } };
 
 	for (size_t k = 0; type_at(k) != NULL; k++)

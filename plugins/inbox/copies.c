@@ -155,6 +155,7 @@ static int merge_page(struct mk_store *st, const struct mk_deletion *d, const st
 static int remove_copies(struct mk_inst *i, struct mk_store *st, const struct mk_deletion *d, uint64_t *n)
 {
 	struct widened wide = { *d, d };
+	const bool is_wide = d->reason == MK_DELETE_PURGED;
 	const uint64_t before = *n;
 	int r = 0;
 
@@ -163,15 +164,14 @@ static int remove_copies(struct mk_inst *i, struct mk_store *st, const struct mk
 	/* limit.c merges the deltas that retention covers. */
 	if (d->reason != MK_DELETE_EXPIRED)
 		r = mk_deletion_each_page(st, d, &inbox_news, merge_page, n);
-	if (d->reason == MK_DELETE_PURGED) {
+	if (is_wide) {
 		if (!d->is_dry_run)
 			purged_until = mk_uid();
 		wide.search.until = INT64_MAX;
 	}
-	if (r == 0)
-		r = mk_deletion_each_page(st, &wide.search, &inbox_entry, remove_widened, n);
-	if (r == 0)
-		r = mk_deletion_each_page(st, &wide.search, &inbox_bin, remove_widened, n);
+	for (int k = 0; r == 0 && k < 2; k++)
+		r = mk_deletion_each_page(st, is_wide ? &wide.search : d, k == 0 ? &inbox_entry : &inbox_bin,
+			is_wide ? remove_widened : remove_page, n);
 	if (d->reason == MK_DELETE_EXPIRED)
 		mk_metric_add(i, EXPIRED, (int64_t)(*n - before));
 	return r;

@@ -15,7 +15,7 @@ enum { DAYS_PEER = 2 };
 
 struct sweep {
 	struct mk_store *st;
-	struct mk_deletion d;
+	struct mk_sent_deletion sent;
 	struct mk_jid *owner;     /* of the last row that named him */
 	struct room_purges rooms; /* whose members' copies are still to be searched */
 	struct mk_inst *archive;  /* that of those rooms */
@@ -33,7 +33,7 @@ static int finish_rooms(struct sweep *s)
 static int purge_room(struct sweep *s, struct owner o)
 {
 	struct mk_inst *archive = instance_of(o);
-	struct mk_deletion d = s->d;
+	struct mk_deletion d = s->sent.deletion;
 	int r = 0;
 
 	if (archive == NULL || mk_claim_domain(s->owner).n == 0) {
@@ -53,11 +53,11 @@ static int purge_room(struct sweep *s, struct owner o)
 static int purge_account(struct sweep *s, struct owner o)
 {
 	/* A replay, or a session that ends, must not make his messages wait again. */
-	const int r = s->d.is_dry_run
-		? 0
-		: mk_tombstone_purge_offline_until(s->st, s->owner, s->d.peer, s->d.until);
+	const int r = s->sent.deletion.is_dry_run ? 0
+						  : mk_tombstone_purge_offline_until(s->st, s->owner,
+							    s->sent.deletion.peer, s->sent.deletion.until);
 
-	return r < 0 ? r : mk_store_failure(purge_box(s->st, o, &s->d, &s->removed));
+	return r < 0 ? r : mk_store_failure(purge_box(s->st, o, &s->sent.deletion, &s->removed));
 }
 
 /* An archive has a row for each day with him. */
@@ -67,7 +67,8 @@ static int visit_day(struct sweep *s, const struct mk_value *day)
 	const struct mk_str address = owner_address(mk_store_arena(s->st), o);
 	const uint64_t before = s->removed;
 
-	if (mk_str_eq(address, s->d.peer) || (s->owner != NULL && mk_str_eq(address, mk_jid_bare(s->owner))))
+	if (mk_str_eq(address, s->sent.deletion.peer) ||
+		(s->owner != NULL && mk_str_eq(address, mk_jid_bare(s->owner))))
 		return 0;
 	mk_jid_unref(&s->owner);
 	if (mk_jid_parse(address, &s->owner) < 0) {
@@ -82,11 +83,12 @@ static int visit_day(struct sweep *s, const struct mk_value *day)
 
 static int sweep_archives(struct sweep *s)
 {
-	struct mk_cursor c = { .table = &archive_days, .domain = s->d.domain };
+	struct mk_cursor c = { .table = &archive_days, .domain = s->sent.domain };
 	int r = 0;
 
 	MK_EACH_ROW(day, s->st, &c)
-		if (mk_str_eq(mk_value_str(&day->v[DAYS_PEER]), s->d.peer) && (r = visit_day(s, day->v)) < 0)
+		if (mk_str_eq(mk_value_str(&day->v[DAYS_PEER]), s->sent.deletion.peer) &&
+			(r = visit_day(s, day->v)) < 0)
 			break;
 	const int of_rooms = finish_rooms(s);
 
@@ -102,12 +104,12 @@ static int run_purge_sender(struct mk_inst *i, struct mk_cmd *c, struct mk_store
 
 	if (mk_jid_local(sender).n == 0 || !mk_jid_is_bare(sender) || mk_claim_writes_to_accounts(sender))
 		return mk_cmd_fail(c, -MK_EINVAL, "'sender' must be the bare address of a user");
-	s.d = (struct mk_deletion){ .size = sizeof s.d,
+	s.sent.deletion = (struct mk_deletion){ .size = sizeof s.sent.deletion,
 		.reason = MK_DELETE_SENT,
 		.peer = mk_jid_bare(sender),
 		.until = mk_deletion_now(),
-		.is_dry_run = mk_cmd_is_dry_run(c),
-		.domain = mk_strz(mk_cmd_arg(c, "domain")) };
+		.is_dry_run = mk_cmd_is_dry_run(c) };
+	s.sent.domain = mk_strz(mk_cmd_arg(c, "domain"));
 	if (mk_append_flush_all(NULL) != MK_STORE_OK)
 		mk_cmd_warn(c, "a node has not written its newest messages, so repeat the command later");
 	mk_reserve_begin();
@@ -115,9 +117,9 @@ static int run_purge_sender(struct mk_inst *i, struct mk_cmd *c, struct mk_store
 	int r = sweep_archives(&s);
 
 	if (r == 0)
-		r = mk_copies_delete_sent(st, &s.d, &copies);
+		r = mk_copies_delete_sent(st, &s.sent, &copies);
 	mk_reserve_end();
-	if (!s.d.is_dry_run)
+	if (!s.sent.deletion.is_dry_run)
 		mk_log(i, MK_NOTICE, "a sender was purged", "sender=%s messages=%llu copies=%llu",
 			mk_jid_full(sender), (unsigned long long)s.removed, (unsigned long long)copies);
 	if (r < 0)
@@ -129,7 +131,7 @@ static int run_purge_sender(struct mk_inst *i, struct mk_cmd *c, struct mk_store
 			(unsigned long long)s.unreached);
 	mk_cmd_warn(c,
 		"not reached: what apps have fetched, other servers, %suploaded files, and events that wait",
-		s.d.domain.n != 0 ? "other domains, " : "");
+		s.sent.domain.n != 0 ? "other domains, " : "");
 	if (((const struct mam_conf *)mk_inst_conf(i))->groupchat)
 		mk_cmd_warn(c, "with 'groupchat: yes', members' own archives keep what he has said in rooms");
 	mk_cmd_int(c, "removed", (int64_t)s.removed);

@@ -25,7 +25,7 @@ enum mk_deletion_reason {
 	MK_DELETE_RETRACTED_ABSENT = 8,
 	/* All of an account. The core has erased its rows in OWNED tables, and by mk_table.user. */
 	MK_DELETE_ERASED = 16,
-	/* What `peer` has sent to any account in `domain` up to `until`, but not the answers to him. */
+	/* What `peer` has sent up to `until`, but not the answers to him; see mk_sent_deletion. */
 	MK_DELETE_SENT = 32,
 };
 
@@ -38,7 +38,12 @@ struct mk_deletion {
 	int64_t until;                 /* the highest id; INT64_MAX: up to now  */
 	const struct mk_retraction *retraction;
 	bool is_dry_run;               /* PURGED and SENT: only count           */
-	struct mk_str domain;          /* only for SENT; n 0: all domains       */
+};
+
+/* A deletion with MK_DELETE_SENT is always part of this, so pass it on by its address. */
+struct mk_sent_deletion {
+	struct mk_deletion deletion;
+	struct mk_str domain;          /* of the recipients; n 0: all           */
 };
 
 struct mk_deleted { uint64_t archived, others; };
@@ -56,7 +61,7 @@ MK_API int mk_copies_purge_rooms(struct mk_store *st, struct mk_deletion *rooms,
 
 /* In a job, after mk_append_flush_all: a deletion with MK_DELETE_SENT, except in archives. Each holder that
  * runs in any host type is called once. Adds the number of copies to *n. 0 or -MK_EAGAIN. */
-MK_API int mk_copies_delete_sent(struct mk_store *st, const struct mk_deletion *d, uint64_t *n);
+MK_API int mk_copies_delete_sent(struct mk_store *st, const struct mk_sent_deletion *sent, uint64_t *n);
 
 /* The `until` for "up to now" of a purge that is carried out later. All nodes go on with higher ids. */
 MK_API int64_t mk_deletion_now(void);
