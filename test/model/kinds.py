@@ -17,7 +17,9 @@ from .plugins import RELOADABLE, RESTARTABLE, STOPPABLE, WITH_SESSIONS
 NEEDED = {*PLUGINS, *RELOADABLE, *RESTARTABLE, *STOPPABLE, *WITH_SESSIONS, "events", "groups", "search",
           *(kind.plugin for kind in KINDS.values())}
 # The model has a temporary room, which users of two domains enter, and a listener of its own for uploads.
-OVERRIDES = {"muc": {"is_persistent": False, "is_public": True}, "upload": {"url": "https://@HOST@:5281"}}
+# Its users create their groups.
+OVERRIDES = {"muc": {"is_persistent": False, "is_public": True}, "upload": {"url": "https://@HOST@:5281"},
+             "muc-light": {"self_service": True}}
 
 
 def kind_of(seed):

@@ -141,7 +141,7 @@ def test_any_command(s, boss):
     assert {"account check", "stats", "muc create", "log reopen"} <= offered and "backup" not in offered
     run.fills(command="account check")
     assert run.status == "executing"
-    assert [f.get("var") for f in children(run.x, "field")] == ["jid", "password"]
+    assert [f.get("var") for f in children(run.x, "field")] == ["jid", "password", "kept-since"]
     done(run.fills(jid="boss@meerkat.test"))
     assert run.values("exists") == ["true"]
     table = done(Run(boss, "urn:meerkat:admin:any").fills(command="plugin list"))
