@@ -44,6 +44,7 @@ EXEMPT = {
     "announce": "its cache callbacks read the message of the day and running broadcasts again",
     "caps": "capabilities are known by their hash, so they can't go out of date",
     "certificates": "its cache callback reads the revocations again",
+    "chat": "its state is that of event streams, which end when their home no longer knows them",
     "component": "nodes tell each other their components when they meet, and grants are read again",
     "http": "it only watches whether the node is ready",
     "inbox": "it keeps rows until they are written; every query reads storage",
@@ -52,6 +53,7 @@ EXEMPT = {
     "region": "its queues read their tables again when they change their node, and its lists have versions",
     "s2s": "its state is that of connections, which end when another node keeps the domain",
     "sessions-redis": "a node whose lease was ended writes all of its sessions again",
+    "upload": "it only watches nodes come and go, and asks their disks for the copies of files",
 }
 
 

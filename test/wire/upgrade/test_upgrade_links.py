@@ -25,6 +25,10 @@ def test_two_servers(network, connect):
     network.start()
     romeo, mercutio, juliet, nurse = (connect(s.account(), server=s, presence="") for s in (a, a, b, b))
     asker = connect(a.account(), server=a)
+    # For each message of a stranger, antispam would ask the database, and the recipient's queue could fill.
+    for x, y in (juliet, romeo), (mercutio, nurse):
+        x.message(y.jid, "hello")
+        assert hear(y, 1) == ["hello"]
     sent, is_over = [0, 0], threading.Event()
 
     def write(k, x, y):
