@@ -405,6 +405,36 @@ static void test_long_batches_are_one_transaction(void **)
 	assert_int_equal(count_of(&notes, "d"), 2 * N);
 }
 
+static long selects(void)
+{
+	return atol(server_run("SELECT variable_value FROM information_schema.global_status "
+		"WHERE variable_name = 'COM_SELECT'"));
+}
+
+/* As a page of an archive has them: the newest first, and of several owners. */
+static void test_many_keys_share_a_statement(void **)
+{
+	enum { N = 50 };
+	struct mk_value key[N][7];
+	const struct mk_value *keys[N];
+	struct mk_row row[N];
+
+	open_or_fail();
+	if (strstr(server_run("SELECT VERSION()"), "MariaDB") == NULL)
+		return;                        /* MySQL has its counters elsewhere */
+	for (int i = 0; i < N; i++) {
+		memcpy(key[i], NOTE(i % 2 ? "d" : "e", N - i, "text"), sizeof key[i]);
+		keys[i] = key[i];
+		assert_int_equal(mk_put(st, &notes, key[i], MK_ANY), MK_STORE_OK);
+	}
+	const long before = selects();
+
+	assert_int_equal(mk_get_many(st, &notes, keys, N, row), MK_STORE_OK);
+	assert_in_range(selects() - before, 1, 4);
+	for (int i = 0; i < N; i++)
+		assert_int_equal(row[i].v[2].as.i, N - i);
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 
 int main(void)
@@ -421,6 +451,7 @@ int main(void)
 		TEST(test_a_statement_ended_by_the_server_was_not_written),
 		TEST(test_a_lock_is_waited_for_until_the_timeout),
 		TEST(test_long_batches_are_one_transaction),
+		TEST(test_many_keys_share_a_statement),
 		SERVED_TESTS(TEST),
 	};
 

@@ -12,66 +12,52 @@
 
 /* ---- reading --------------------------------------------------------------------- */
 
+#define KEYS 64                        /* of one statement; each row is compared with all of them */
+
 struct many {
 	struct reading x;
 	const struct mk_value *const *keys;
 	struct mk_row *out;
-	uint32_t parts, *first;        /* first: key of each statement, and n   */
+	uint32_t n, key_columns;
 };
 
-/* Finds id among ascending keys by binary search. */
-static uint32_t place_of(const struct many *m, uint32_t from, uint32_t end, int64_t id)
+/* The last columns differ most. */
+static bool has_key(const struct mk_row *row, const struct mk_value *key, uint32_t columns)
 {
-	while (end - from > 1) {
-		uint32_t half = from + (end - from) / 2;
-		if (m->keys[half][m->parts].as.i <= id)
-			from = half;
-		else
-			end = half;
-	}
-	return from;
+	for (uint32_t i = columns; i-- > 0; )
+		if (key[i].type == MK_INT ? key[i].as.i != row->v[i].as.i
+		    : !mk_str_eq(mk_value_str(&key[i]), mk_value_str(&row->v[i])))
+			return false;
+	return true;
 }
 
 static void many_read(void *arg, unsigned index, struct answer *a)
 {
 	struct many *m = arg;
-	uint32_t from = m->first[index], end = m->first[index + 1];
+	struct mk_row row = { 0 };
 
-	while (answer_next(a))
-		row_read(&m->x, a, 0, &m->out[end - from == 1 ? from :
-			place_of(m, from, end, answer_int(a, m->parts))]);
+	while (answer_next(a)) {
+		row_read(&m->x, a, 0, &row);
+		for (uint32_t k = index * KEYS; k < (index + 1) * KEYS && k < m->n; k++)
+			if (has_key(&row, m->keys[k], m->key_columns))
+				m->out[k] = row;
+	}
 }
 
-/* A statement for each run of neighbours. */
 enum mk_store_status op_get_many(struct mk_backend_conn *c, const struct mk_table *t,
 	const struct mk_value *const *keys, uint32_t n, struct mk_arena *a, struct mk_row *out)
 {
-	struct sql_shape s = sql_measure(t);
-	struct many m = { .x = reading_of(t, a, n), .keys = keys, .out = out, .parts = s.parts,
-		.first = mk_arena_alloc(a, (n + 1) * sizeof *m.first) };
-	uint32_t statements = 0;
+	struct many m = { reading_of(t, a, n), keys, out, n, sql_measure(t).keys };
 
 	memset(out, 0, n * sizeof *out);
 	if (n == 0)
 		return MK_STORE_OK;
 	if (!trip_begin(c, TRIP_GET, 1))
 		return MK_STORE_RETRY;
-	for (uint32_t i = 0, run; i < n; i += run) {
-		run = run_of(&s, keys + i, n - i);
-		m.first[statements++] = i;
-		trip_next(c, keys[i]);
-		if (run == 1) {
-			sql_get(&c->gen, t);
-			continue;
-		}
-		sql_get_many(&c->gen, t);
-		for (uint32_t k = 0; k < run; k++) {
-			sql_add(&c->gen, k == 0 ? "" : ",");
-			c->gen.d->value(&c->gen, &keys[i + k][s.parts]);
-		}
-		sql_add(&c->gen, ")");
+	for (uint32_t k = 0; k < n; k += KEYS) {
+		trip_next(c, NULL);
+		sql_get_any(&c->gen, t, keys + k, n - k < KEYS ? n - k : KEYS);
 	}
-	m.first[statements] = n;
 	return trip_end(c, END_READS, many_read, &m);
 }
 

@@ -198,6 +198,22 @@ void sql_get(struct sql_gen *g, const struct mk_table *t)
 	equal(g, t, 0, s.keys);
 }
 
+void sql_get_any(struct sql_gen *g, const struct mk_table *t, const struct mk_value *const *keys, uint32_t n)
+{
+	struct sql_shape s = sql_measure(t);
+
+	select_row(g, t, s.columns);
+	sql_add(g, " FROM ");
+	sql_name(g, t->name, NULL);
+	sql_add(g, " FORCE INDEX (PRIMARY) WHERE ");
+	for (uint32_t k = 0; k < n; k++) {
+		g->values = keys[k];
+		g->params = 0;
+		sql_add(g, k == 0 ? "" : " OR ");
+		equal(g, t, 0, s.keys);
+	}
+}
+
 /* unnest($1::text[], $2::bigint[]) of the first n columns; one that is no column
  * is the version. hides_length: a planner that sees short arrays thinks that a plan for just these values
  * is cheaper than the prepared one, and plans every call anew. */
@@ -234,15 +250,6 @@ void sql_get_many(struct sql_gen *g, const struct mk_table *t)
 {
 	struct sql_shape s = sql_measure(t);
 
-	if (g->d->is_mysql) {
-		select_row(g, t, s.columns);
-		from(g, t);
-		equal(g, t, 0, s.parts);
-		sql_add(g, " AND ");
-		sql_name(g, t->columns[s.parts].name, NULL);
-		sql_add(g, " IN (");
-		return;
-	}
 	sql_add(g, "SELECT _number, ");
 	names(g, t, 0, s.columns);
 	sql_add(g, ", _version FROM ");

@@ -118,10 +118,10 @@ void sql_tell(const struct mk_inst *i, const struct mk_table *t, int64_t version
 /* All columns and _version of the row. Parameters: key. */
 void sql_get(struct sql_gen *g, const struct mk_table *t);
 /* The rows of many keys, each behind the number of its key (from 1 on), in no
- * order. Needs array_type. Parameters: an array of each key column. MySQL's is for a run of
- * keys (call.h), without such numbers. Parameters: partition; the caller adds the values of the
- * last column and a bracket. */
+ * order. Needs array_type. Parameters: an array of each key column. */
 void sql_get_many(struct sql_gen *g, const struct mk_table *t);
+/* MySQL's: the rows of these keys, each once, without such numbers. */
+void sql_get_any(struct sql_gen *g, const struct mk_table *t, const struct mk_value *const *keys, uint32_t n);
 enum sql_what { SQL_ROWS, SQL_COUNT, SQL_DELETE };
 enum sql_range_bit { SQL_AFTER = 1, SQL_BEFORE = 2, SQL_SEARCH = 4, SQL_BACKWARD = 8,
 	SQL_LIMIT = 16 };
