@@ -309,7 +309,7 @@ static void range_where(struct sql_gen *g, const struct mk_table *t,
 	sql_name(g, t->name, NULL);
 	if (g->d->names_index && !(bits & SQL_SEARCH) && !(deletes && g->d->is_mysql))
 		range_index(g, t, s, equals);
-	sql_add(g, " WHERE ");
+	sql_add(g, bits & SQL_BY_MATCHES ? " NOT INDEXED WHERE " : " WHERE ");
 	equal(g, t, 0, s->parts);
 	if (bits & SQL_AFTER) {
 		sql_add(g, " AND ");

@@ -124,7 +124,7 @@ void sql_get_many(struct sql_gen *g, const struct mk_table *t);
 void sql_get_any(struct sql_gen *g, const struct mk_table *t, const struct mk_value *const *keys, uint32_t n);
 enum sql_what { SQL_ROWS, SQL_COUNT, SQL_DELETE };
 enum sql_range_bit { SQL_AFTER = 1, SQL_BEFORE = 2, SQL_SEARCH = 4, SQL_BACKWARD = 8,
-	SQL_LIMIT = 16 };
+	SQL_LIMIT = 16, SQL_BY_MATCHES = 32 /* SQLite's search looks up each match, and reads no range */ };
 /* Parameters: partition, after, before, those columns of equals (bits), search,
  * limit. */
 void sql_range(struct sql_gen *g, const struct mk_table *t, enum sql_what what,

@@ -134,6 +134,7 @@ enum mk_store_status op_query(struct mk_backend_conn *c, const struct mk_table *
 	struct sql_call q;
 
 	call_range(&q, t, STMT_ROWS, partition, r, words, (int64_t)r->limit + 1);
+	q.bits |= search_bits(c, t, words);
 	sqlite3_stmt *stmt = stmt_call(c, t, &q);
 	status = stmt != NULL ? rows_read(c, stmt, t, r->limit, a, out)
 		: status_of(c, sqlite3_extended_errcode(c->h));
@@ -155,6 +156,7 @@ enum mk_store_status op_count(struct mk_backend_conn *c, const struct mk_table *
 	struct sql_call q;
 
 	call_range(&q, t, STMT_COUNT, partition, r, words, r->limit);
+	q.bits |= search_bits(c, t, words);
 	sqlite3_stmt *stmt = stmt_call(c, t, &q);
 	if (stmt == NULL) {
 		status = status_of(c, sqlite3_extended_errcode(c->h));

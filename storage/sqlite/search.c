@@ -17,6 +17,7 @@ enum {
 	SMALL_ROWS = 10000,  /* a range of at most so many rows is read to its end, */
 	SMALL_SHARE = 16,    /* if the table is at least so many times as large */
 	ROW_BYTES = 1024,    /* a longer text counts as several rows */
+	FEW_MATCHES = 2000,  /* of the whole table; these are looked up, instead of going through the range */
 };
 
 struct word {
@@ -185,4 +186,22 @@ enum mk_store_status search_rows(struct mk_backend_conn *c, struct mk_read *r, s
 	}
 	search_fini(&s);
 	return status;
+}
+
+uint32_t search_bits(struct mk_backend_conn *c, const struct mk_table *t, const char *words)
+{
+	sqlite3_stmt *s = NULL;
+
+	if (words == NULL)
+		return 0;
+	sql_begin(&c->gen, &sqlite_dialect);
+	sql_add(&c->gen, "SELECT 1 FROM ");
+	sql_name(&c->gen, t->name, ".fts");
+	sql_add(&c->gen, "(?) LIMIT 1 OFFSET ?");
+	const bool has_few = sqlite3_prepare_v2(c->h, c->gen.text.p, -1, &s, NULL) == SQLITE_OK &&
+		sqlite3_bind_text(s, 1, words, -1, SQLITE_STATIC) == SQLITE_OK &&
+		sqlite3_bind_int(s, 2, FEW_MATCHES) == SQLITE_OK && sqlite3_step(s) == SQLITE_DONE;
+
+	sqlite3_finalize(s);
+	return has_few ? SQL_BY_MATCHES : 0;
 }

@@ -176,6 +176,8 @@ void filter_indexes_build(struct mk_backend_conn *writer);
 
 /* Answers a query or a count that has words, without the search index. NOTFOUND: use the index. */
 enum mk_store_status search_rows(struct mk_backend_conn *c, struct mk_read *r, struct mk_arena *a);
+/* For sql_call.bits of a search by the index. words: of fts5_words, or NULL. */
+uint32_t search_bits(struct mk_backend_conn *c, const struct mk_table *t, const char *words);
 
 /* ---- sweep.c --------------------------------------------------------------- */
 

@@ -451,6 +451,22 @@ static void test_only_a_rare_word_of_a_large_range_needs_the_index(void **)
 	assert_int_equal(sum_of_found("many", (struct mk_range){ .search = "n4999" }), 0);
 }
 
+static void test_a_rare_word_does_not_read_a_large_range(void **)
+{
+	char user[201] = "";
+
+	memset(user, 'u', sizeof user - 1);
+	open_or_fail();
+	write_rows(user, 20000, "iif(i % 5000, '', 'rare') || ' common'");
+	close_db();
+	conf.mmap = 0;
+	open_or_fail();
+	const long long before = bytes_read();
+
+	assert_int_equal(sum_of_found(user, (struct mk_range){ .search = "rare" }), 50000);
+	assert_in_range(bytes_read() - before, 1, 2 << 20);    /* the keys alone have 4 MB */
+}
+
 static void test_a_million_rows_open_at_once(void **state)
 {
 	sqlite3 *h;
@@ -538,6 +554,7 @@ int main(void)
 		TEST(test_a_sweep_goes_on_after_a_restart),
 		TEST(test_a_search_finds_what_the_index_has),
 		TEST(test_only_a_rare_word_of_a_large_range_needs_the_index),
+		TEST(test_a_rare_word_does_not_read_a_large_range),
 		TEST(test_a_million_rows_open_at_once),
 		TEST(test_many_small_commits_get_short_checkpoints),
 		TEST(test_few_large_commits_share_a_checkpoint),
