@@ -33,7 +33,10 @@ void mk_buf_add_json_string(struct mk_buf *b, struct mk_str s)
 		if (c >= ' ' && c != '"' && c != '\\')
 			continue;
 		mk_buf_add(b, s.p + done, k - done);
-		mk_buf_printf(b, c < ' ' ? "\\u%04x" : "\\%c", c);
+		if (c < ' ' && c != '\n')
+			mk_buf_printf(b, "\\u%04x", c);
+		else
+			mk_buf_add(b, (char[]){ '\\', c == '\n' ? 'n' : (char)c }, 2);
 		done = k + 1;
 	}
 	if (done < s.n)

@@ -82,7 +82,7 @@ static void test_a_json_string(void **)
 
 	mk_buf_add_json_string(&b, MK_STR("a\"\\\n\0\xc3\xa4"));
 	mk_buf_add_json_string(&b, MK_STR_NONE);
-	assert_string_equal(mk_buf_z(&b), "\"a\\\"\\\\\\u000a\\u0000\xc3\xa4\"\"\"");
+	assert_string_equal(mk_buf_z(&b), "\"a\\\"\\\\\\n\\u0000\xc3\xa4\"\"\"");
 	mk_buf_free(&b);
 }
 

@@ -11,6 +11,7 @@
 #include <meerkat/audit.h>
 #include <meerkat/auth.h>
 #include <meerkat/carry.h>
+#include <meerkat/escape.h>
 #include <meerkat/export.h>
 #include <meerkat/jid.h>
 #include "base/assert.h"
@@ -161,7 +162,7 @@ static const char *error_code(int err)
 json_t *mk_text_json(const char *p, size_t n)
 {
 	if (mk_utf8_valid(p, n) && memchr(p, '\0', n) == NULL)
-		return json_stringn(p, n);
+		return json_stringn_nocheck(p, n);
 	char *z = mk_strndup(p, n);
 	for (size_t i = 0; i < n; i++)
 		if (z[i] == '\0' || (unsigned char)z[i] >= 0x80)
@@ -173,28 +174,12 @@ json_t *mk_text_json(const char *p, size_t n)
 
 /* ---- rows as text ----------------------------------------------------------------------- */
 
-/* Most text is plain. */
 static void text_string(struct mk_buf *b, const char *p, size_t n)
 {
-	size_t k = 0;
-	char *more;
-	json_t *v;
+	json_t *mended = mk_utf8_valid(p, n) ? NULL : mk_text_json(p, n);
 
-	while (k < n && p[k] >= ' ' && p[k] < 0x7f && p[k] != '"' && p[k] != '\\')
-		k++;
-	if (k == n) {
-		char *to = mk_buf_need(b, n + 2);
-		to[0] = '"';
-		memcpy(to + 1, p, n);
-		to[n + 1] = '"';
-		b->n += n + 2;
-		return;
-	}
-	v = mk_text_json(p, n);
-	more = json_dumps(v, JSON_ENCODE_ANY | JSON_COMPACT);
-	mk_buf_addz(b, more != NULL ? more : "null");
-	free(more);
-	json_decref(v);
+	mk_buf_add_json_string(b, (struct mk_str){ mended != NULL ? json_string_value(mended) : p, n });
+	json_decref(mended);
 }
 
 static void text_key(struct mk_buf *b, const char *key)
@@ -410,9 +395,12 @@ void mk_cmd_str(struct mk_cmd *c, const char *key, const char *value)
 	struct mk_arena *a = NULL;
 
 	value = redact_for_asker(c, value, &a);
-	if (c->into != NULL && value != NULL) {
+	if (c->into != NULL) {
 		begin_value(c, key);
-		text_string(c->into, value, strlen(value));
+		if (value != NULL)
+			text_string(c->into, value, strlen(value));
+		else
+			MK_BUF_LIT(c->into, "null");
 	} else {
 		mk_cmd_json(c, key, value != NULL ? mk_text_json(value, strlen(value)) : json_null());
 	}

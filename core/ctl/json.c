@@ -49,21 +49,34 @@ const char *mk_json_fault(struct mk_arena *a, struct mk_str text)
 	return fault;
 }
 
+/* A longer text is only measured, and then written again into its place. That spares two copies of it. */
+#define COPIED_BYTES (256 << 10)
+
+struct writing { struct mk_buf text; size_t n; };
+
+static int add_piece(const char *piece, size_t n, void *writing)
+{
+	struct writing *w = writing;
+
+	if ((w->n += n) <= COPIED_BYTES)
+		mk_buf_add(&w->text, piece, n);
+	return 0;
+}
+
 struct mk_str mk_json_write(struct mk_arena *a, const struct mk_json *j)
 {
 	enum { FLAGS = JSON_COMPACT | JSON_ENCODE_ANY };
-	char small[16384], *text;
-	size_t n = json_dumpb(in(j), small, sizeof small, FLAGS);
+	struct writing w = { 0 };
+	const int r = json_dump_callback(in(j), add_piece, &w, FLAGS);
+	char *text = mk_arena_alloc(a, w.n + 1);
 
-	mk_assert(n != 0);
-	if (n <= sizeof small) {
-		text = mk_arena_strndup(a, small, n);
-	} else {
-		/* Writing it twice spares two copies of a large text. */
-		text = mk_arena_alloc(a, n + 1);
-		json_dumpb(in(j), text, n, FLAGS);
-	}
-	return (struct mk_str){ text, mk_json_shorten_numbers(text, n) };
+	mk_assert(r == 0);
+	if (w.n <= COPIED_BYTES)
+		memcpy(text, w.text.p, w.n);
+	else
+		json_dumpb(in(j), text, w.n, FLAGS);
+	mk_buf_free(&w.text);
+	return (struct mk_str){ text, mk_json_shorten_numbers(text, w.n) };
 }
 
 void mk_json_free(struct mk_json **j)
