@@ -54,11 +54,14 @@ void say_text(struct ask *a, int status, const char *text)
 		say(a, status, "text/plain; charset=utf-8", mk_strz(text));
 }
 
+void say_json_text(struct ask *a, int status, struct mk_str json)
+{
+	say(a, status, "application/json", json);
+}
+
 void say_json(struct ask *a, int status, struct mk_json *o)
 {
-	struct mk_str text = json_finish(a->arena, &o);
-
-	say(a, status, "application/json", text);
+	say_json_text(a, status, json_finish(a->arena, &o));
 }
 
 void say_id(struct ask *a, int status, const char *id)

@@ -48,6 +48,7 @@ struct ask {
 /* ---- responses: each ends the request a ---- */
 void say_nothing(struct ask *a, int status);
 void say_text(struct ask *a, int status, const char *text);
+void say_json_text(struct ask *a, int status, struct mk_str json);
 /* Takes o. */
 void say_json(struct ask *a, int status, struct mk_json *o);
 /* {"id": "..."} */

@@ -2,60 +2,61 @@
  * client-api/contacts.c - the account's contacts
  */
 #include "../lib/json-members/json_members.h"
+#include "../lib/json-members/json_parts.h"
 #include "client-api.h"
 #include "workarounds.h"
+
+#include <meerkat/buf.h>
 
 #define NS_ROSTER "jabber:iq:roster"
 
 /* ---- the list: also people who only wait for an answer, whom XMPP's rosters leave out ------- */
 
-static void with_list(struct ask *a,
+/* only: that contact alone, or NULL. */
+static void with_list(struct ask *a, const struct mk_jid *only,
 	void (*fn)(struct mk_inst *i, const struct mk_cmd_told *told, void *data))
 {
 	struct mk_json *args = mk_json_object();
 
 	json_put_str(args, "user", mk_jid_bare(a->me));
+	if (only != NULL)
+		json_put_str(args, "contact", mk_jid_bare(only));
 	mk_command_ask(a->inst, &(struct mk_cmd_asker){ .size = sizeof(struct mk_cmd_asker), .account = a->me,
 		.name = mk_jid_full(a->me) }, "roster list", args, fn, a);
 }
 
-static struct mk_json *rows_of(const struct mk_cmd_told *told)
+static void add_member(struct mk_buf *to, const char *before, struct mk_str row, const char *key)
 {
-	struct mk_json *rows = NULL;
+	const struct mk_str value = json_member_part(row, key);
 
-	if (told->rows.n != 0)
-		mk_json_read(told->rows, NULL, &rows);
-	return rows;
+	mk_buf_addz(to, before);
+	mk_buf_add(to, value.p, value.n);
 }
 
 static void on_list(struct mk_inst *, const struct mk_cmd_told *told, void *data)
 {
 	struct ask *a = data;
-	struct mk_json *rows, *all;
+	struct mk_buf all = { 0 };
 
 	if (told == NULL || told->code != NULL) {
 		say_nothing(a, 503);
 		return;
 	}
-	rows = rows_of(told);
-	all = mk_json_array();
-	for (size_t k = 0; k < mk_json_count(rows); k++) {
-		const struct mk_json *row = mk_json_at(rows, k);
-		const char *waits = json_text_at(row, "waits_for");
-		const char *ask = strcmp(waits, "contact") == 0 ? "out"
-			: strcmp(waits, "user") == 0 ? "in" : "none";
-		struct mk_json *o = mk_json_object();
+	mk_buf_addc(&all, '[');
+	for (struct mk_str rows = told->rows, row; (row = json_next_part(&rows)).n != 0; ) {
+		const struct mk_str waits = json_member_part(row, "waits_for");
 
-		json_put_text(o, "jid", json_text_at(row, "contact"));
-		json_put_text(o, "subscription", json_text_at(row, "subscription"));
-		json_put_text(o, "ask", ask);
-		mk_json_put(all, NULL, o);
+		add_member(&all, all.n > 1 ? ",{\"jid\":" : "{\"jid\":", row, "contact");
+		add_member(&all, ",\"subscription\":", row, "subscription");
+		mk_buf_addz(&all, mk_str_eqz(waits, "\"contact\"") ? ",\"ask\":\"out\"}"
+			: mk_str_eqz(waits, "\"user\"") ? ",\"ask\":\"in\"}" : ",\"ask\":\"none\"}");
 	}
-	mk_json_free(&rows);
-	say_json(a, 200, all);
+	mk_buf_addc(&all, ']');
+	say_json_text(a, 200, (struct mk_str){ all.p, all.n });
+	mk_buf_free(&all);
 }
 
-void contacts_list(struct ask *a) { with_list(a, on_list); }
+void contacts_list(struct ask *a) { with_list(a, NULL, on_list); }
 
 /* ---- changes --------------------------------------------------------------------------------- */
 
@@ -159,19 +160,25 @@ static void on_known(struct mk_inst *, const struct mk_cmd_told *told, void *dat
 {
 	struct ask *a = data;
 	const char *action = body_text(a, "action");
-	struct mk_json *rows;
 	struct mk_stanza *s;
 	struct mk_jid *bare;
 	bool is_known = false;
 
+	/* The account's home may run release 0.4.0, which gives only the whole list. */
+	if (told != NULL && mk_streq(told->code, "invalid") && a->next++ == 0) {
+		with_list(a, NULL, on_known);
+		return;
+	}
 	if (told == NULL || told->code != NULL) {
 		say_nothing(a, 503);
 		return;
 	}
-	rows = rows_of(told);
-	for (size_t k = 0; k < mk_json_count(rows) && !is_known; k++)
-		is_known = mk_str_eqz(mk_jid_bare(a->other), json_text_at(mk_json_at(rows, k), "contact"));
-	mk_json_free(&rows);
+	for (struct mk_str rows = told->rows, row; !is_known && (row = json_next_part(&rows)).n != 0; ) {
+		struct mk_json *contact = json_of_part(json_member_part(row, "contact"));
+
+		is_known = mk_str_eqz(mk_jid_bare(a->other), mk_json_text(contact, ""));
+		mk_json_free(&contact);
+	}
 	if (!is_known) {
 		say_nothing(a, 404);
 		return;
@@ -188,7 +195,7 @@ void contact_change(struct ask *a)
 	const char *action = body_text(a, "action");
 
 	if (mk_streq(action, "invite") || mk_streq(action, "accept"))
-		with_list(a, on_known);
+		with_list(a, a->other, on_known);
 	else if (a->is_mongooseim)
 		say_text(a, 400, "'action' must be invite or accept");
 	else

@@ -67,14 +67,19 @@ static void read_archive(struct mk_inst *, struct mk_store *st, void *data)
 	struct mk_inst *giver;
 	const struct mk_archive_svc *svc = sse_archive(l->ask->me, &giver);
 	struct step *s = mk_arena_alloc(mk_store_arena(st), sizeof *s);
-	int n = READ;
+	bool has_more = true;
 
 	l->err = svc == NULL ? -MK_ENOENT : 0;
-	for (int k = 0; k < STEPS && n == READ && l->err == 0 && has_room(l, l->before); k++) {
+	for (int k = 0; k < STEPS && has_more && l->err == 0 && has_room(l, l->before); k++) {
+		/* Mostly all entries count, and one more shows that the page does not end within a time. */
+		const uint32_t limit = k == 0 ? (uint32_t)l->limit + 1 : READ;
+
 		*s = (struct step){ .l = l };
-		n = svc->range(giver, st, l->owner, &(struct mk_archive_range){
+		const int n = svc->range(giver, st, l->owner, &(struct mk_archive_range){
 			.size = sizeof(struct mk_archive_range), .before = l->before, .with = l->with,
-			.limit = READ }, keep, s);
+			.limit = limit }, keep, s);
+
+		has_more = n == (int)limit;
 		l->err = n < 0 ? n : 0;
 		l->before = s->oldest;
 		for (; s->n > 0 && has_room(l, s->id[s->n - 1]); s->n--) {

@@ -6,6 +6,8 @@
 #include "../lib/json-members/json_members.h"
 #include "client-api.h"
 
+#include <meerkat/escape.h>
+
 static const char *text_in(struct ask *a, const struct mk_elem *e, const char *name)
 {
 	struct mk_str s = e != NULL ? mk_elem_child_text(e, name, NULL) : MK_STR_NONE;
@@ -111,35 +113,35 @@ void room_remove(struct ask *a) { set_user(a, a->name, "none"); }
 
 /* ---- showing one --------------------------------------------------------------------------- */
 
-static struct mk_json *people(const struct mk_elem *occupants)
+static void add_text(struct mk_buf *to, const char *before, struct mk_str text)
 {
-	struct mk_json *all = mk_json_array();
-
-	for (const struct mk_elem *u = occupants != NULL ? mk_elem_first(occupants) : NULL; u != NULL;
-	     u = mk_elem_next(u)) {
-		struct mk_json *o = mk_json_object();
-
-		json_put_str(o, "user", mk_elem_text(u));
-		json_put_text(o, "role", mk_elem_attr(u, "affiliation"));
-		mk_json_put(all, NULL, o);
-	}
-	return all;
+	mk_buf_addz(to, before);
+	mk_buf_add_json_string(to, text);
 }
 
+/* As text, since a tree of all members would keep the worker for long. */
 static void shown(struct ask *a, uint16_t error, const struct mk_elem *info)
 {
 	const struct mk_elem *config = info != NULL ? mk_elem_child(info, "configuration", NULL) : NULL;
-	struct mk_json *o;
+	const struct mk_elem *occupants = info != NULL ? mk_elem_child(info, "occupants", NULL) : NULL;
+	const struct mk_elem *first = occupants != NULL ? mk_elem_first(occupants) : NULL;
+	struct mk_buf o = { 0 };
 
 	if (error != 0) {
 		say_error(a, error);
 		return;
 	}
-	o = mk_json_object();
-	json_put_text(o, "name", text_in(a, config, "roomname"));
-	json_put_text(o, "subject", text_in(a, config, "subject"));
-	mk_json_put(o, "participants", people(info != NULL ? mk_elem_child(info, "occupants", NULL) : NULL));
-	say_json(a, 200, o);
+	add_text(&o, "{\"name\":", mk_strz(text_in(a, config, "roomname")));
+	add_text(&o, ",\"subject\":", mk_strz(text_in(a, config, "subject")));
+	MK_BUF_LIT(&o, ",\"participants\":[");
+	for (const struct mk_elem *u = first; u != NULL; u = mk_elem_next(u)) {
+		add_text(&o, u == first ? "{\"user\":" : ",{\"user\":", mk_elem_text(u));
+		add_text(&o, ",\"role\":", mk_strz(mk_elem_attr(u, "affiliation")));
+		mk_buf_addc(&o, '}');
+	}
+	MK_BUF_LIT(&o, "]}");
+	say_json_text(a, 200, (struct mk_str){ o.p, o.n });
+	mk_buf_free(&o);
 }
 
 void room_show(struct ask *a) { ask_iq(a, a->other, false, query(a, NS_LIGHT "#info"), shown); }

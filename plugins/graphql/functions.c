@@ -484,7 +484,7 @@ function_fn *function_named(const char *name)
 		{ "_pep_form", pep_form }, { "_pep_ids", pep_ids }, { "_pep_items", pep_items } };
 
 	for (size_t k = 0; k < sizeof functions / sizeof *functions; k++)
-		if (strcmp(functions[k].name, name) == 0)
+		if (functions[k].name[1] == name[1] && strcmp(functions[k].name, name) == 0)
 			return functions[k].fn;
 	return NULL;
 }

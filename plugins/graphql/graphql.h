@@ -8,6 +8,7 @@
 #ifndef GRAPHQL_GRAPHQL_H
 #define GRAPHQL_GRAPHQL_H
 
+#include <meerkat/buf.h>
 #include <meerkat/step.h>
 #include <meerkat/svc/http.h>
 #include "../lib/as-account/as-account.h"
@@ -59,7 +60,8 @@ struct call {
 	/* while it runs */
 	struct part *now;
 	const struct gql_directive *step;
-	struct mk_json *value;         /* for the answer, once it is written; NULL: null */
+	size_t begin, end;             /* of its value in run.values, once it is written */
+	bool is_void;                  /* that is null, which its type does not allow */
 };
 
 struct run {
@@ -78,6 +80,7 @@ struct run {
 	bool is_refused;               /* access denied; see r.problem          */
 	bool lacks_value;              /* the call being written has null in a non-null field */
 	struct mk_json *errors;
+	struct mk_buf values;          /* of the calls that are written, as JSON */
 	/* Bytes. `size` bounds the rows that are held at a time, and also the answer. */
 	uint64_t size, held, read, written;
 	uint64_t charged;              /* to the memory budget                  */
@@ -204,11 +207,16 @@ struct scope {
 	struct run *run;
 	const struct call *call;
 	struct part *part;
-	const struct mk_json *row;     /* in a list, or NULL                    */
+	struct mk_str row;             /* in a list, as JSON; or n 0            */
 };
 /* What a value of operations.graphql stands for: $NAME is a member of a row, an argument, or the asker.
  * For the caller to free. */
 struct mk_json *shape(const struct scope *s, const struct gql_value *v);
+/* Whether v stands for a list with v->first for each row; for an object with v's members. */
+bool shape_is_each_row(const struct scope *s, const struct gql_value *v);
+bool shape_is_object(const struct gql_value *v);
+/* The rows of such a list, in its order, and then one with n 0. In the run's scratch. */
+const struct mk_str *shape_each_row(const struct scope *s);
 /* The rows that $_rows stands for, as text. */
 struct mk_str shape_rows(const struct part *p);
 /* XML: a text, in which what $NAME stands for is escaped, or a list of such; other values are XML already. */

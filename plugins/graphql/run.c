@@ -209,7 +209,7 @@ bool run_plan(struct run *x)
 /* Builds a command's arguments, omitting null ones. A name in GraphQL has _ for a command's -. */
 static struct mk_json *arguments(struct run *x, const struct gql_value *shapes)
 {
-	const struct scope s = { x, x->now, x->now->now, NULL };
+	const struct scope s = { x, x->now, x->now->now, { 0 } };
 	struct mk_json *args = mk_json_object(), *v;
 
 	for (const struct gql_value *a = shapes != NULL ? shapes->first : NULL; a != NULL; a = a->next) {
@@ -230,7 +230,7 @@ static struct mk_json *arguments(struct run *x, const struct gql_value *shapes)
 static struct mk_json *value_of(struct run *x, const char *name)
 {
 	const struct gql_value *v = value_named(x->now->step->args, name);
-	const struct scope s = { x, x->now, x->now->now, NULL };
+	const struct scope s = { x, x->now, x->now->now, { 0 } };
 	struct mk_json *j = v != NULL ? shape(&s, v) : NULL;
 
 	if (mk_json_type_of(j) == MK_JSON_NULL)
@@ -444,7 +444,7 @@ static bool check_condition(struct run *x)
 
 static void begin_send(struct run *x, const struct gql_value *xml)
 {
-	const struct scope s = { x, x->now, x->now->now, NULL };
+	const struct scope s = { x, x->now, x->now->now, { 0 } };
 
 	ask_begin(x, shape_xml(&s, xml), &(struct envelope){ text_of(x, "type"), text_of(x, "id"),
 		text_of(x, "from"), text_of(x, "to") });

@@ -15,7 +15,10 @@
 #include "json.h"
 #include "workarounds.h"
 
+#include <meerkat/array.h>
 #include <meerkat/rights.h>
+
+#include "../lib/json-members/json_parts.h"
 
 /* ---- names ------------------------------------------------------------------------------ */
 
@@ -49,10 +52,18 @@ struct mk_str shape_rows(const struct part *p)
 	return last_answer(p) != NULL ? last_answer(p)->rows : MK_STR_NONE;
 }
 
-/* The member a of a step named p (by `as`) is called p_a. */
-static const struct mk_json *told_member(const struct scope *s, const char *name)
+static struct mk_json *member_of_first_row(const struct told *t, const char *name)
 {
-	const struct mk_json *found = mk_json_get(s->row, name);
+	struct mk_str rows = t->rows;
+
+	return rows.n != 0 ? json_of_part(json_member_part(json_next_part(&rows), name))
+		: mk_json_share(mk_json_get(mk_json_at(t->json, 0), name));
+}
+
+/* The member a of a step named p (by `as`) is called p_a. For the caller to free; NULL: there is none. */
+static struct mk_json *told_member(const struct scope *s, const char *name)
+{
+	struct mk_json *found = NULL;
 
 	for (struct told *t = s->part->told; t != NULL && found == NULL; t = t->next) {
 		const struct gql_value *as = value_named(t->step->args, "as");
@@ -62,10 +73,10 @@ static const struct mk_json *told_member(const struct scope *s, const char *name
 		if (t->is_open)
 			continue;
 		/* A member that a row lacks must not be taken from the first row of its list. */
-		if (s->row != NULL && as == NULL && t->rows.n != 0)
+		if (s->row.n != 0 && as == NULL && t->rows.n != 0)
 			continue;
 		if (n == 0 || (strncmp(name, as->text.p, n) == 0 && name[n] == '_'))
-			found = mk_json_get(mk_json_at(rows_of(t), 0), name + n + (n != 0));
+			found = member_of_first_row(t, name + n + (n != 0));
 	}
 	return found;
 }
@@ -144,6 +155,10 @@ static struct mk_json *special(const struct scope *s, const char *name)
 /* For the caller to free; NULL: there is none. a__b is the member b of a. */
 static struct mk_json *named(const struct scope *s, const char *name)
 {
+	struct mk_json *member = json_of_part(json_member_part(s->row, name)), *whole, *part;
+
+	if (member != NULL)
+		return member;
 	struct mk_arena *a = s->run->scratch;
 	const char *path = strstr(name + 1, "__");
 	const struct gql_value *item = s->part->item;
@@ -151,11 +166,9 @@ static struct mk_json *named(const struct scope *s, const char *name)
 		: NULL;
 	/* An argument is never hidden by what a command told, only by the row of a list. */
 	bool is_argument = v != NULL || item_named(s->call->chosen->field->args, name) != NULL;
-	const struct mk_json *member = is_argument ? mk_json_get(s->row, name) : told_member(s, name);
-	struct mk_json *whole, *part;
 
-	if (member != NULL)
-		return json_copy(member);
+	if (!is_argument && (member = told_member(s, name)) != NULL)
+		return member;
 	if (path != NULL) {
 		whole = named(s, mk_arena_strndup(a, name, (size_t)(path - name)));
 		part = json_copy(mk_json_get(whole, path + 2));
@@ -240,6 +253,8 @@ static struct mk_json *filled(const struct scope *s, const char *z)
 {
 	struct mk_buf o = { 0 };
 
+	if (strchr(z, '$') == NULL)
+		return mk_json_new_text(mk_strz(z));
 	fill(&o, s, z, false);
 	return mk_json_new_text(text_finish(&o, s->run->scratch));
 }
@@ -267,18 +282,43 @@ static size_t number(const struct scope *s, const char *name, size_t otherwise)
 	return v != NULL && mk_parse_int(v->text, 0, INT32_MAX, &n) == 0 ? (size_t)n : otherwise;
 }
 
+bool shape_is_each_row(const struct scope *s, const struct gql_value *v)
+{
+	return v->kind == GQL_LIST && v->first != NULL && v->first->next == NULL && s->row.n == 0;
+}
+
+bool shape_is_object(const struct gql_value *v)
+{
+	return v->kind == GQL_OBJECT && (v->first == NULL || *v->first->key != '_');
+}
+
+const struct mk_str *shape_each_row(const struct scope *s)
+{
+	const bool cuts = table_setting(s->call->operation, "cut") != NULL;
+	const bool is_reversed = call_workaround(s->call, &wa_answers) &&
+		table_setting(s->call->operation, "newest_first") != NULL;
+	const size_t first = cuts ? number(s, "index", 0) : 0;
+	const size_t most = cuts ? number(s, "limit", SIZE_MAX) : SIZE_MAX;
+	struct mk_str rest = shape_rows(s->part), *all = NULL;
+	uint32_t n = 0;
+
+	for (struct mk_str row; (row = json_next_part(&rest)).n != 0; )
+		MK_PUSH(all, n) = row;
+	struct mk_str *rows = mk_arena_alloc(s->run->scratch, (n + 1) * sizeof *rows);
+
+	for (size_t k = first; k < n && k - first < most; k++)
+		rows[k - first] = all[is_reversed ? n - 1 - k : k];
+	mk_free(all);
+	return rows;
+}
+
 static struct mk_json *each_row(const struct scope *s, const struct gql_value *v)
 {
-	const struct mk_json *rows = last_rows(s);
-	bool cuts = table_setting(s->call->operation, "cut") != NULL;
-	size_t k = cuts ? number(s, "index", 0) : 0, left = cuts ? number(s, "limit", SIZE_MAX) : SIZE_MAX;
 	struct mk_json *all = mk_json_array();
-	bool is_reversed = call_workaround(s->call, &wa_answers) &&
-		table_setting(s->call->operation, "newest_first") != NULL;
 	struct scope here = *s;
 
-	for (; k < mk_json_count(rows) && left > 0; k++, left--) {
-		here.row = mk_json_at(rows, is_reversed ? mk_json_count(rows) - 1 - k : k);
+	for (const struct mk_str *row = shape_each_row(s); row->n != 0; row++) {
+		here.row = *row;
 		mk_json_put(all, NULL, shape(&here, v));
 	}
 	return all;
@@ -300,7 +340,7 @@ static bool selects(struct request *r, struct chosen *c, const char *path)
 /* An object whose first key begins with '_'. NULL: it is none of these. */
 static struct mk_json *call(const struct scope *s, const struct gql_value *v)
 {
-	function_fn *fn = function_named(v->key);
+	function_fn *fn;
 	struct mk_json *arg, *j;
 
 	if (strcmp(v->key, "_of") == 0)
@@ -309,7 +349,7 @@ static struct mk_json *call(const struct scope *s, const struct gql_value *v)
 		return json_flag(mk_asker_has_command(&s->run->asker, v->text.p));
 	if (strcmp(v->key, "_selects") == 0)
 		return json_flag(selects(&s->run->r, s->call->chosen, v->text.p));
-	if (fn == NULL)
+	if ((fn = function_named(v->key)) == NULL)
 		return NULL;
 	arg = shape(s, v);
 	j = fn(s->run->scratch, arg);
@@ -327,12 +367,11 @@ struct mk_json *shape(const struct scope *s, const struct gql_value *v)
 	}
 	if (v->kind == GQL_TEXT)
 		return filled(s, v->text.p);
-	if (v->kind == GQL_LIST && v->first != NULL && v->first->next == NULL && s->row == NULL)
+	if (shape_is_each_row(s, v))
 		return each_row(s, v->first);
 	if (v->kind != GQL_OBJECT && v->kind != GQL_LIST)
 		return json_of_value(v);
-	if (v->kind == GQL_OBJECT && v->first != NULL && *v->first->key == '_' &&
-	    (j = call(s, v->first)) != NULL)
+	if (v->kind == GQL_OBJECT && !shape_is_object(v) && (j = call(s, v->first)) != NULL)
 		return j;
 	j = v->kind == GQL_OBJECT ? mk_json_object() : mk_json_array();
 	for (const struct gql_value *m = v->first; m != NULL; m = m->next)

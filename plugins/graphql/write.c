@@ -1,13 +1,14 @@
 /*
  * graphql/write.c - the answer (October 2021, section 7)
  *
- * In a job, as it may be long. The operation's shape turns the commands' results into a value, from
- * which the selected fields are taken. A null in a non-null field makes its parent null (6.4.4).
+ * In a job, as it may be long. The operation's shape makes a value of the commands' results for each selected
+ * field, which is written at once. A null in a non-null field makes its parent null (6.4.4).
  */
 #include "graphql.h"
 #include "json.h"
 #include "workarounds.h"
 
+#include <meerkat/escape.h>
 #include <meerkat/memory.h>
 
 static struct mk_json *text(const char *z) { return mk_json_new_text(mk_strz(z)); }
@@ -130,7 +131,7 @@ static void add_failure(struct run *x, const struct scope *s, int64_t at, const 
 /* The result of a part; NULL after adding an error to the response. */
 static struct mk_json *part_value(struct run *x, struct call *c, struct part *p, int64_t at)
 {
-	const struct scope s = { x, c, p, NULL };
+	const struct scope s = { x, c, p, { 0 } };
 	const struct gql_value *v;
 	struct told *t = p->told;
 
@@ -150,6 +151,11 @@ static struct mk_json *part_value(struct run *x, struct call *c, struct part *p,
 	return p->result != NULL ? shape(&s, p->result) : mk_json_new_null();
 }
 
+static bool has_parts(const struct call *c)
+{
+	return table_setting(c->operation, "each") != NULL || table_setting(c->operation, "pairs") != NULL;
+}
+
 static struct mk_json *call_value(struct run *x, struct call *c)
 {
 	struct mk_json *all, *v;
@@ -162,7 +168,7 @@ static struct mk_json *call_value(struct run *x, struct call *c)
 			: "Meerkat does not offer this operation");
 		return NULL;
 	}
-	if (table_setting(c->operation, "each") == NULL && table_setting(c->operation, "pairs") == NULL)
+	if (!has_parts(c))
 		return part_value(x, c, c->part, -1);
 	all = mk_json_array();
 	for (struct part *p = c->part; p != NULL && x->r.problem.code == NULL; p = p->next, at++) {
@@ -175,8 +181,29 @@ static struct mk_json *call_value(struct run *x, struct call *c)
 
 /* ---- what was asked for of them --------------------------------------------------------- */
 
+/* What a field gets: a shape that is not evaluated yet, or else a value. */
+struct source {
+	const struct scope *scope;
+	const struct gql_value *shape;
+	const struct mk_json *json;
+};
+
+/* Goes before a member, and with key NULL before an element of a list. A key is a name, without escapes. */
+static void begin_member(struct mk_buf *to, const char *key)
+{
+	if (to->p[to->n - 1] != '{' && to->p[to->n - 1] != '[')
+		mk_buf_addc(to, ',');
+	if (key == NULL)
+		return;
+	mk_buf_addc(to, '"');
+	mk_buf_addz(to, key);
+	MK_BUF_LIT(to, "\":");
+}
+
+/* The functions below add to x->values. If they return false the value is null, and the caller writes it. */
+
 /* The value of an enum that a text means: "owner" is OWNER, "warn" WARNING. */
-static struct mk_json *enum_value(const struct gql_definition *t, const struct mk_json *v)
+static bool enum_value(struct run *x, const struct gql_definition *t, const struct mk_json *v)
 {
 	const char *z = mk_json_text(v, "");
 
@@ -186,89 +213,117 @@ static struct mk_json *enum_value(const struct gql_definition *t, const struct m
 		while (z[k] != '\0' &&
 		       ((z[k] | 0x20) == (i->name[k] | 0x20) || (z[k] == '-' && i->name[k] == '_')))
 			k++;
-		if (z[k] == '\0' && i->name[k] == '\0')
-			return text(i->name);
+		if (z[k] == '\0' && i->name[k] == '\0') {
+			mk_buf_add_json_string(&x->values, mk_strz(i->name));
+			return true;
+		}
 	}
-	return mk_json_new_null();
+	return false;
 }
 
-static struct mk_json *leaf(struct run *x, const struct gql_definition *t, const struct mk_json *v)
+static bool leaf(struct run *x, const struct gql_definition *t, const struct mk_json *v)
 {
 	enum mk_json_type is = mk_json_type_of(v);
+	const char *given = mk_json_text(v, "");
+	int64_t n = mk_json_int(v, 0);
 	struct mk_str z;
-	int64_t n;
 
 	if (t->kind == GQL_ENUM_TYPE)
-		return enum_value(t, v);
+		return enum_value(x, t, v);
 	/* In a form, 1 is true. */
-	if (strcmp(t->name, "Boolean") == 0)
-		return is == MK_JSON_BOOL ? mk_json_new_bool(mk_json_bool(v, false))
-			: is == MK_JSON_TEXT ? mk_json_new_bool(strcmp(mk_json_text(v, ""), "1") == 0)
-			: mk_json_new_null();
+	if (strcmp(t->name, "Boolean") == 0) {
+		mk_buf_addz(&x->values, mk_json_bool(v, strcmp(given, "1") == 0) ? "true" : "false");
+		return is == MK_JSON_BOOL || is == MK_JSON_TEXT;
+	}
 	if (strstr(t->name, "Int") != NULL ||
-	    (strcmp(t->name, "PepMaxItems") == 0 && !mk_streq(mk_json_text(v, NULL), "max")))
-		return is == MK_JSON_INT ? mk_json_new_int(mk_json_int(v, 0))
-			: mk_parse_int(mk_strz(mk_json_text(v, "")), INT64_MIN, INT64_MAX, &n) == 0
-			? mk_json_new_int(n) : mk_json_new_null();
-	if (is <= MK_JSON_NULL)
-		return mk_json_new_null();
-	z = is == MK_JSON_TEXT ? mk_strz(mk_json_text(v, "")) : mk_json_write(x->scratch, v);
+	    (strcmp(t->name, "PepMaxItems") == 0 && strcmp(given, "max") != 0)) {
+		if (is != MK_JSON_INT && mk_parse_int(mk_strz(given), INT64_MIN, INT64_MAX, &n) < 0)
+			return false;
+		mk_buf_printf(&x->values, "%lld", (long long)n);
+		return true;
+	}
+	z = is == MK_JSON_TEXT ? mk_strz(given) : mk_json_write(x->scratch, v);
 	/* MongooseIM writes microseconds. */
-	if (call_workaround(x->unwritten, &wa_answers) && strcmp(t->name, "DateTime") == 0 && z.n > 5 &&
+	if (strcmp(t->name, "DateTime") == 0 && call_workaround(x->unwritten, &wa_answers) && z.n > 5 &&
 	    z.p[z.n - 5] == '.')
-		return !write_one(x, z.n + 3) ? mk_json_new_null()
-			: text(mk_arena_printf(x->scratch, "%.*s000Z", (int)z.n - 1, z.p));
-	return !write_one(x, z.n) ? mk_json_new_null()
-		: is == MK_JSON_TEXT ? mk_json_share(v) : mk_json_new_text(z);
+		z = mk_strz(mk_arena_printf(x->scratch, "%.*s000Z", (int)z.n - 1, z.p));
+	if (!write_one(x, z.n))
+		return false;
+	mk_buf_add_json_string(&x->values, z);
+	return true;
 }
 
-static struct mk_json *complete(struct run *x, const struct gql_type *t, const struct mk_json *v,
-	struct chosen *c);
+static bool complete(struct run *x, const struct gql_type *t, struct source v, struct chosen *c);
 
-static struct mk_json *object(struct run *x, const struct gql_definition *t, const struct mk_json *v,
-	struct chosen *c)
+static bool object(struct run *x, const struct gql_definition *t, struct source v, struct chosen *c)
 {
-	struct mk_json *o = mk_json_object(), *m;
-
 	/* For a union, the shape gives the concrete type. */
 	if (t->kind == GQL_UNION)
-		t = schema_type(x->r.schema, mk_json_text(mk_json_get(v, "__typename"), t->names->name));
-	for (struct chosen *f = request_choose(&x->r, t, c); f != NULL && o != NULL &&
-	     write_one(x, strlen(f->as)); f = f->next) {
-		m = strcmp(f->field->name, "__typename") == 0 ? text(t->name)
-			: complete(x, f->field->type, mk_json_get(v, f->field->name), f);
-		x->lacks_value |= m == NULL;
-		if (m != NULL)
-			mk_json_put(o, f->as, m);
-		else
-			mk_json_free(&o);
+		t = schema_type(x->r.schema, mk_json_text(mk_json_get(v.json, "__typename"), t->names->name));
+	mk_buf_addc(&x->values, '{');
+	for (struct chosen *f = request_choose(&x->r, t, c); f != NULL && write_one(x, strlen(f->as));
+	     f = f->next) {
+		const char *name = f->field->name;
+		const struct source member = { v.scope, v.shape != NULL ? value_named(v.shape->first, name)
+			: NULL, mk_json_get(v.json, name) };
+
+		begin_member(&x->values, f->as);
+		if (strcmp(name, "__typename") == 0) {
+			mk_buf_add_json_string(&x->values, mk_strz(t->name));
+		} else if (!complete(x, f->field->type, member, f)) {
+			x->lacks_value = true;
+			return false;
+		}
 	}
-	return o;
+	mk_buf_addc(&x->values, '}');
+	return true;
 }
 
-/* Returns NULL for a null where t does not allow one. */
-static struct mk_json *complete(struct run *x, const struct gql_type *t, const struct mk_json *v,
-	struct chosen *c)
+static bool element(struct run *x, const struct gql_type *t, struct source v, struct chosen *c)
 {
-	const struct gql_definition *d;
-	struct mk_json *out = NULL, *m;
+	begin_member(&x->values, NULL);
+	return write_one(x, 0) && complete(x, t, v, c);
+}
 
-	if (mk_json_type_of(v) <= MK_JSON_NULL)
-		return t->is_needed ? NULL : mk_json_new_null();
-	if (t->of != NULL) {
-		out = mk_json_array();
-		for (size_t k = 0; k < mk_json_count(v) && out != NULL && write_one(x, 0); k++)
-			if ((m = complete(x, t->of, mk_json_at(v, k), c)) != NULL)
-				mk_json_put(out, NULL, m);
-			else
-				mk_json_free(&out);
-	} else {
-		d = schema_type(x->r.schema, t->name);
-		out = type_is_leaf(d) ? leaf(x, d, v) : object(x, d, v, c);
-		if (out != NULL && t->is_needed && mk_json_type_of(out) == MK_JSON_NULL)
-			mk_json_free(&out);
+static bool list(struct run *x, const struct gql_type *of, struct source v, struct chosen *c)
+{
+	bool is_whole = true;
+
+	mk_buf_addc(&x->values, '[');
+	if (v.shape != NULL) {
+		struct scope here = *v.scope;
+
+		for (const struct mk_str *row = shape_each_row(v.scope); is_whole && row->n != 0; row++) {
+			here.row = *row;
+			is_whole = element(x, of, (struct source){ &here, v.shape->first, NULL }, c);
+		}
 	}
-	return out != NULL || t->is_needed ? out : mk_json_new_null();
+	for (size_t k = 0; is_whole && k < mk_json_count(v.json); k++)
+		is_whole = element(x, of, (struct source){ .json = mk_json_at(v.json, k) }, c);
+	mk_buf_addc(&x->values, ']');
+	return is_whole;
+}
+
+/* Also writes a null. False if t does not allow that. */
+static bool complete(struct run *x, const struct gql_type *t, struct source v, struct chosen *c)
+{
+	const struct gql_definition *d = t->of == NULL ? schema_type(x->r.schema, t->name) : NULL;
+	const size_t begin = x->values.n;
+	struct mk_json *made = NULL;
+
+	/* Lists of rows and objects are taken part by part, so that no tree of the whole is built. */
+	if (v.shape != NULL && !(d == NULL ? shape_is_each_row(v.scope, v.shape)
+	    : d->kind == GQL_TYPE && shape_is_object(v.shape)))
+		v = (struct source){ .json = made = shape(v.scope, v.shape) };
+	const bool has_value = (v.shape != NULL || !json_is_null(v.json)) &&
+		(d == NULL ? list(x, t->of, v, c) : type_is_leaf(d) ? leaf(x, d, v.json) : object(x, d, v, c));
+
+	mk_json_free(&made);
+	if (!has_value) {
+		x->values.n = begin;
+		MK_BUF_LIT(&x->values, "null");
+	}
+	return has_value || !t->is_needed;
 }
 
 /* ---- all of it -------------------------------------------------------------------------- */
@@ -283,94 +338,122 @@ static void forget_rows(const struct call *c)
 		}
 }
 
+/* The shape of the result of a call that has one part, if that has succeeded; else NULL. */
+static const struct gql_value *result_of(const struct call *c)
+{
+	return c->operation != NULL && !has_parts(c) && (c->part->told == NULL || c->part->told->code == NULL)
+		? c->part->result : NULL;
+}
+
+static void write_call(struct run *x, struct call *c)
+{
+	const struct scope s = { x, c, c->part, { 0 } };
+	const struct gql_value *result = result_of(c);
+	struct mk_json *v = result == NULL ? call_value(x, c) : NULL;
+
+	x->lacks_value = false;
+	c->begin = x->values.n;
+	c->is_void = !complete(x, c->chosen->field->type, (struct source){ &s, result, v }, c->chosen);
+	c->end = x->values.n;
+	if ((result != NULL || v != NULL) && (c->is_void || x->lacks_value))
+		add_error(x, c, -1, "null_value", "A value is missing that the schema promises");
+	mk_json_free(&v);
+}
+
 void write_finished(struct run *x)
 {
 	for (; x->unwritten != x->now && x->r.problem.code == NULL; x->unwritten = x->unwritten->next) {
-		struct call *c = x->unwritten;
-		struct mk_json *v = call_value(x, c);
-
-		forget_rows(c);
-		x->lacks_value = false;
-		c->value = v != NULL ? complete(x, c->chosen->field->type, v, c->chosen) : NULL;
-		if (v != NULL && (c->value == NULL || x->lacks_value))
-			add_error(x, c, -1, "null_value", "A value is missing that the schema promises");
-		mk_json_free(&v);
+		write_call(x, x->unwritten);
+		forget_rows(x->unwritten);
 		run_clear_scratch(x);
 	}
 	x->held = 0;
 }
 
-/* The calls are listed in the order in which this function visits them. */
-static struct mk_json *field(struct run *x, const struct gql_definition *type, struct chosen *c,
-	struct call **call)
+/* Takes v, which may be NULL. */
+static void add_json(struct run *x, struct mk_buf *to, struct mk_json *v)
 {
-	const char *name = c->field->name;
-	struct mk_json *out;
-
-	if (strcmp(name, "__typename") == 0)
-		return text(type->name);
-	if (strcmp(name, "__schema") == 0)
-		return meta_schema(x, c);
-	if (strcmp(name, "__type") == 0)
-		return meta_type(x, c);
-	out = (*call)->value;
-	(*call)->value = NULL;
-	*call = (*call)->next;
-	return out;
+	mk_buf_addz(to, v != NULL ? mk_json_write(x->scratch, v).p : "null");
+	mk_json_free(&v);
 }
 
-static void put(struct mk_json *o, const struct chosen *c, struct mk_json *v)
+/* The calls are listed in the order in which this function visits them. False: a null that is not allowed. */
+static bool field(struct run *x, struct mk_buf *to, const struct gql_definition *type, struct chosen *c,
+	struct call **next)
 {
-	mk_json_put(o, c->as, v != NULL ? v : mk_json_new_null());
+	const char *name = c->field->name;
+	const struct call *call = *next;
+
+	begin_member(to, c->as);
+	if (strncmp(name, "__", 2) == 0) {
+		add_json(x, to, strcmp(name, "__typename") == 0 ? text(type->name)
+			: strcmp(name, "__schema") == 0 ? meta_schema(x, c) : meta_type(x, c));
+		return true;
+	}
+	mk_buf_add(to, x->values.p + call->begin, call->end - call->begin);
+	*next = call->next;
+	return !call->is_void;
+}
+
+static void category(struct run *x, struct mk_buf *to, const struct gql_definition *type, struct chosen *g,
+	struct call **next)
+{
+	bool has_value = !run_disables(x, g->field->name);
+
+	begin_member(to, g->as);
+	const size_t begin = to->n;
+
+	if (has_value) {
+		mk_buf_addc(to, '{');
+		for (struct chosen *c = request_choose(&x->r, type, g); c != NULL; c = c->next)
+			has_value &= field(x, to, type, c, next);
+		mk_buf_addc(to, '}');
+	} else {
+		add_error(x, &(struct call){ .chosen = g }, -1, "category_disabled",
+			"The setting allowed_categories excludes these operations");
+	}
+	if (!has_value) {
+		to->n = begin;
+		MK_BUF_LIT(to, "null");
+	}
 }
 
 void write_answer(struct run *x)
 {
 	const struct gql_definition *root = x->r.schema->root[x->r.operation->kind], *type;
-	struct mk_json *all = mk_json_object(), *data = mk_json_object(), *o;
 	struct call *call = x->first;
+	struct mk_buf data = { 0 };
 
 	write_finished(x);
+	if (x->r.problem.code != NULL)
+		return;
+	MK_BUF_LIT(&data, "\"data\":{");
 	for (struct chosen *g = request_choose(&x->r, root, NULL); g != NULL; g = g->next) {
 		type = schema_inner(x->r.schema, g->field->type);
-		if (directive_named(type->directives, "protected") == NULL) {
-			put(data, g, field(x, root, g, &call));
-			continue;
-		}
-		if (run_disables(x, g->field->name)) {
-			add_error(x, &(struct call){ .chosen = g }, -1, "category_disabled",
-				"The setting allowed_categories excludes these operations");
-			put(data, g, NULL);
-			continue;
-		}
-		o = mk_json_object();
-		bool is_void = false;
-
-		for (struct chosen *c = request_choose(&x->r, type, g); c != NULL; c = c->next) {
-			struct mk_json *v = field(x, type, c, &call);
-
-			is_void |= v == NULL && c->field->type->is_needed;
-			put(o, c, v);
-		}
-		if (is_void)
-			mk_json_free(&o);
-		put(data, g, o);
+		if (directive_named(type->directives, "protected") == NULL)
+			field(x, &data, root, g, &call);
+		else
+			category(x, &data, type, g, &call);
 	}
-	if (x->errors != NULL)
-		mk_json_put(all, "errors", x->errors);
-	x->errors = NULL;
-	mk_json_put(all, "data", data);
-	if (x->r.problem.code == NULL)
-		x->answer = mk_json_write(x->r.arena, all);
-	mk_json_free(&all);
+	MK_BUF_LIT(&data, "}}");
+	mk_buf_free(&x->values);
+	if (x->r.problem.code == NULL) {
+		const struct mk_str head = mk_strz(x->errors == NULL ? "{" : mk_arena_printf(x->scratch,
+			"{\"errors\":%s,", mk_json_write(x->scratch, x->errors).p));
+		char *all = mk_arena_alloc(x->r.arena, head.n + data.n + 1);
+
+		memcpy(all, head.p, head.n);
+		memcpy(all + head.n, data.p, data.n);
+		x->answer = (struct mk_str){ all, head.n + data.n };
+	}
+	mk_buf_free(&data);
 }
 
 void write_end(struct run *x)
 {
-	for (struct call *c = x->first; c != NULL; c = c->next) {
+	for (struct call *c = x->first; c != NULL; c = c->next)
 		forget_rows(c);
-		mk_json_free(&c->value);
-	}
+	mk_buf_free(&x->values);
 	mk_json_free(&x->errors);
 	mk_memory_charge(x->inst, MK_MEMORY_OUTPUT, -(int64_t)x->charged);
 	x->charged = 0;

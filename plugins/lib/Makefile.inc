@@ -12,7 +12,8 @@ EXTRA_DIST += plugins/lib/elements/README.md plugins/lib/elements/elements.h
 EXTRA_DIST += plugins/lib/first-giver/README.md plugins/lib/first-giver/first_giver.h \
 	plugins/lib/first-giver/room_readers.h
 EXTRA_DIST += plugins/lib/kept-logins/README.md plugins/lib/kept-logins/kept_logins.h
-EXTRA_DIST += plugins/lib/json-members/README.md plugins/lib/json-members/json_members.h
+EXTRA_DIST += plugins/lib/json-members/README.md plugins/lib/json-members/json_members.h \
+	plugins/lib/json-members/json_parts.h
 EXTRA_DIST += plugins/lib/sessions/README.md plugins/lib/sessions/sessions.h
 EXTRA_DIST += plugins/lib/text/README.md plugins/lib/text/encode.h plugins/lib/text/order.h plugins/lib/text/text.h
 
