@@ -263,6 +263,16 @@ static void name_damage(struct mk_cmd *c, const char *advice)
 	mk_buf_printf(&c->error, "%sthe database is damaged; %s", separator, advice);
 }
 
+/* A deferred answer may have its rows as text. */
+static json_t *with_parsed_rows(json_t *answer)
+{
+	const char *text = json_string_value(json_object_get(answer, "rows"));
+
+	if (text != NULL)
+		json_object_set_new(answer, "rows", json_loads(text, 0, NULL));
+	return answer;
+}
+
 /* st is NULL on a worker. */
 static json_t *run_here(const struct search *s, const struct mk_caller *from, struct mk_store *st)
 {
@@ -309,7 +319,7 @@ static json_t *run_here(const struct search *s, const struct mk_caller *from, st
 		return o;
 	json_decref(o);
 	if (from->pending == NULL)
-		return mk_cmd_deferred_wait(c.deferred);
+		return with_parsed_rows(mk_cmd_deferred_wait(c.deferred));
 	*from->pending = (struct mk_cmd_pending){ c.deferred, s->command, s->inst };
 	return NULL;
 }
@@ -443,12 +453,13 @@ static void take_answer(struct asked *a, json_t *answer)
 	struct mk_cmd c;
 	char *text;
 
-	a->answer = answer;
+	a->answer = a->told == NULL ? with_parsed_rows(answer) : answer;
 	if (a->told == NULL || rows == NULL)
 		return;
 	/* They came from other nodes, another region, or a deferred answer. */
-	text = mk_json_dumps(rows, JSON_COMPACT);
-	mk_buf_addz(&a->output.rows, text != NULL ? text : "[]");
+	text = json_is_string(rows) ? NULL : mk_json_dumps(rows, JSON_COMPACT);
+	mk_buf_addz(&a->output.rows,
+		json_is_string(rows) ? json_string_value(rows) : text != NULL ? text : "[]");
 	free(text);
 	c = (struct mk_cmd){ .output = &a->output };
 	/* Only a job may write a spool. */

@@ -9,6 +9,8 @@
 #include <meerkat/region.h>
 #include <stdio.h>
 
+#include "../lib/json-members/json_parts.h"
+
 #define HOME_MS 30000
 
 /* ---- answers --------------------------------------------------------------------------------- */
@@ -119,6 +121,7 @@ struct mk_json *record_of(struct mk_json *fields)
 struct asking {
 	answer_fn *done;
 	void *data;
+	bool passes_rows;
 };
 
 static struct mk_json *no_reply(int err)
@@ -131,32 +134,64 @@ static struct mk_json *no_reply(int err)
 	return failure("try-again", "the server has not answered in time; it may have done the work");
 }
 
+/* A page of rows would keep the worker for milliseconds, so they stay text. */
+static int read_without_rows(struct mk_str text, struct mk_json **out)
+{
+	const struct mk_str rows = json_member_part(text, "rows");
+	struct mk_buf others = { 0 };
+
+	if (rows.n == 0)
+		return mk_json_read(text, NULL, out);
+	mk_buf_add(&others, text.p, (size_t)(rows.p - text.p));
+	mk_buf_addc(&others, '0');
+	mk_buf_add(&others, rows.p + rows.n, text.n - (size_t)(rows.p - text.p) - rows.n);
+	const int r = mk_json_read((struct mk_str){ others.p, others.n }, NULL, out);
+
+	if (r == 0)
+		mk_json_put(*out, "rows", mk_json_new_text(rows));
+	mk_buf_free(&others);
+	return r;
+}
+
 static void on_reply(struct mk_inst *i, const struct mk_cluster_reply *replies, size_t n, void *data)
 {
 	struct asking *a = data;
-	const int err = replies != NULL && n != 0 ? replies->err : -MK_ECLOSED;
+	int err = replies != NULL && n != 0 ? replies->err : -MK_ECLOSED;
 	struct mk_json *answer = NULL;
 
-	if (err < 0 || mk_json_read(replies->bytes, NULL, &answer) < 0)
-		answer = no_reply(err);
-	a->done(i, answer, a->data);
+	if (err >= 0)
+		err = a->passes_rows ? read_without_rows(replies->bytes, &answer)
+				     : mk_json_read(replies->bytes, NULL, &answer);
+	a->done(i, err >= 0 ? answer : no_reply(err), a->data);
 	mk_free(a);
+}
+
+static void ask_as(struct mk_inst *i, const struct mk_jid *about, const char *name, struct mk_str bytes,
+	int64_t limit_ms, struct asking asking)
+{
+	const struct mk_cluster_msg m = { sizeof m, 1, name, MK_CLUSTER_HOME, about, bytes };
+	struct asking *a = mk_alloc(sizeof *a);
+
+	*a = asking;
+	mk_region_ask(i, &m, limit_ms, on_reply, a);
 }
 
 void ask_within(struct mk_inst *i, const struct mk_jid *about, const char *name, struct mk_str bytes,
 	int64_t limit_ms, answer_fn *done, void *data)
 {
-	const struct mk_cluster_msg m = { sizeof m, 1, name, MK_CLUSTER_HOME, about, bytes };
-	struct asking *a = mk_alloc(sizeof *a);
-
-	*a = (struct asking){ done, data };
-	mk_region_ask(i, &m, limit_ms, on_reply, a);
+	ask_as(i, about, name, bytes, limit_ms, (struct asking){ done, data, false });
 }
 
 void ask(struct mk_inst *i, const struct mk_jid *about, const char *name, struct mk_str bytes,
 	answer_fn *done, void *data)
 {
 	ask_within(i, about, name, bytes, HOME_MS, done, data);
+}
+
+void ask_to_pass_on(struct mk_inst *i, const struct mk_jid *about, const char *name, struct mk_str bytes,
+	answer_fn *done, void *data)
+{
+	ask_as(i, about, name, bytes, HOME_MS, (struct asking){ done, data, true });
 }
 
 /* On its way from the command to the worker of the address. */
@@ -178,7 +213,8 @@ static void call_begin(struct mk_inst *i, struct mk_entity *, const struct mk_ji
 {
 	struct call *call = data;
 
-	ask(i, about, call->name, (struct mk_str){ call->bytes, call->n }, answer_command, call->command);
+	ask_to_pass_on(i, about, call->name, (struct mk_str){ call->bytes, call->n }, answer_command,
+		call->command);
 	mk_free(call);
 }
 

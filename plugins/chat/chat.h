@@ -82,6 +82,9 @@ void ask(struct mk_inst *i, const struct mk_jid *about, const char *name, struct
 	answer_fn *done, void *data);
 void ask_within(struct mk_inst *i, const struct mk_jid *about, const char *name, struct mk_str bytes,
 	int64_t limit_ms, answer_fn *done, void *data);
+/* The answer's "rows" is a string here, which holds the array. */
+void ask_to_pass_on(struct mk_inst *i, const struct mk_jid *about, const char *name, struct mk_str bytes,
+	answer_fn *done, void *data);
 /* In a command: the same, and the answer becomes the command's. Returns 0. */
 int ask_for_command(struct mk_inst *i, struct mk_cmd *c, const struct mk_jid *about, const char *name,
 	struct mk_str bytes);

@@ -16,6 +16,7 @@ struct page {
 	struct mk_jid *with[MK_PROFILES_BATCH];
 	struct mk_json *rows[MK_PROFILES_BATCH];
 	int64_t cursors[MK_PROFILES_BATCH];
+	size_t sizes[MK_PROFILES_BATCH];
 	bool is_full;
 };
 
@@ -68,7 +69,8 @@ static bool add_chat(void *listing, const struct mk_inbox_entry *e)
 	p->with[p->n] = with;
 	p->rows[p->n] = row_of(l, e, type);
 	p->cursors[p->n] = e->state.latest;
-	p->bytes += mk_json_write(mk_store_arena(l->st), p->rows[p->n]).n;
+	p->sizes[p->n] = mk_json_write(mk_store_arena(l->st), p->rows[p->n]).n;
+	p->bytes += p->sizes[p->n];
 	p->n++;
 	p->is_full = p->n == l->limit || p->n == MK_PROFILES_BATCH || p->bytes >= PAGE_BYTES;
 	return !p->is_full;
@@ -91,7 +93,9 @@ static struct mk_json *named_rows(const struct listing *l)
 	for (; n < p->n && bytes < PAGE_BYTES; n++) {
 		put_text(p->rows[n], "name", profiles[n].name);
 		put_text(p->rows[n], "picture", profiles[n].picture);
-		bytes += mk_json_write(mk_store_arena(l->st), p->rows[n]).n;
+		/* At most: an escape doubles a character of XML text. */
+		bytes += p->sizes[n] + sizeof ",\"name\":null,\"picture\":null" +
+			2 * (mk_strz(profiles[n].name).n + mk_strz(profiles[n].picture).n);
 		mk_json_put(rows, NULL, mk_json_share(p->rows[n]));
 	}
 	return rows_of(rows, p->is_full || n < p->n ? p->cursors[n - 1] : 0);

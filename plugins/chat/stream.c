@@ -17,6 +17,7 @@
 #include <pthread.h>
 
 #include "../lib/json-members/json_members.h"
+#include "../lib/json-members/json_parts.h"
 
 #define IDLE_MS 30000
 #define WAITING_BYTES (1u << 20) /* of events, held back or unread */
@@ -221,7 +222,7 @@ static void ask_home(struct stream *s, const char *name, struct mk_json *json,
 
 	*q = (struct question){ s->number, then };
 	mk_json_put(json, "stream", mk_json_new_int(s->number));
-	ask(s->inst, s->user, name, json_finish(mk_turn_arena(), &json), on_answer, q);
+	ask_to_pass_on(s->inst, s->user, name, json_finish(mk_turn_arena(), &json), on_answer, q);
 }
 
 /* The cursor's time moves only behind the event `changed`, so a client that lacks that gets it again. */
@@ -245,17 +246,18 @@ static void read_page(struct stream *s);
 
 static void on_page(struct stream *s, const struct mk_json *page)
 {
-	const struct mk_json *rows = mk_json_get(page, "rows");
+	struct mk_str rows = mk_strz(json_text_at(page, "rows"));
 	struct mk_buf events = { 0 };
 
 	if (s->idle == NULL)
 		begin_answer(s);
-	for (size_t k = 0; k < mk_json_count(rows); k++) {
-		const struct mk_json *row = mk_json_at(rows, k);
+	for (struct mk_str row; (row = json_next_part(&rows)).n != 0;) {
+		struct mk_json *cursor = json_of_part(json_member_part(row, "cursor"));
 
-		if (mk_parse_int(mk_strz(json_text_at(row, "cursor")), 1, INT64_MAX, &s->position) == 0 &&
+		if (mk_parse_int(mk_strz(mk_json_text(cursor, "")), 1, INT64_MAX, &s->position) == 0 &&
 			is_new(s, s->position))
-			add_event(s, &events, "entry", mk_json_write(mk_turn_arena(), row).p);
+			add_event(s, &events, "entry", mk_arena_strndup(mk_turn_arena(), row.p, row.n));
+		mk_json_free(&cursor);
 	}
 	if (mk_json_bool(mk_json_get(page, "more"), false)) {
 		s->position = json_int_at(page, "position");

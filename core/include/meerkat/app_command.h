@@ -39,7 +39,8 @@ MK_API const char *mk_json_fault(struct mk_arena *a, struct mk_str text);
 struct mk_cmd_deferred;
 MK_API struct mk_cmd_deferred *mk_cmd_defer(struct mk_cmd *c);
 /* Once, from any thread. Takes answer, which is as mk_command_run gives it, and clears *d. It may also have
- * "record": true for rows that are one thing, or "more": true and "next" (mk_cmd_more). */
+ * "record": true for rows that are one thing, or "more": true and "next" (mk_cmd_more). "rows" may be
+ * a string that holds the array, as mk_json_write gives it. A caller who wants text then gets it unread. */
 MK_API void mk_cmd_answer(struct mk_cmd_deferred **d, struct mk_json *answer);
 
 MK_END_DECLS
