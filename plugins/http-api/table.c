@@ -150,22 +150,17 @@ static void add_command(struct counted *c, const struct mk_json *command)
 	}
 }
 
-static struct counted *counted_new(const struct mk_json *answer)
+/* Takes commands. */
+static struct counted *counted_new(struct mk_json *commands)
 {
-	struct mk_arena *a = mk_arena_new(), *text = mk_arena_new();
+	struct mk_arena *a = mk_arena_new();
 	struct counted *c = mk_arena_alloc(a, sizeof *c);
-	int r = mk_json_read(mk_json_write(text, answer), NULL, &c->commands);
-	const struct mk_json *rows;
+	const struct mk_json *rows = mk_json_get(commands, "rows");
 
 	c->arena = a;
+	c->commands = commands;
 	atomic_init(&c->refs, 1);
 	c->since = mk_now_usec();
-	mk_arena_free(&text);
-	if (r < 0) {
-		mk_arena_free(&a);
-		return NULL;
-	}
-	rows = mk_json_get(c->commands, "rows");
 	c->t.route = mk_arena_alloc(a, (2 * mk_json_count(rows) + 1) * sizeof *c->t.route);
 	for (size_t k = 0; k < mk_json_count(rows); k++)
 		add_command(c, mk_json_at(rows, k));
@@ -174,12 +169,12 @@ static struct counted *counted_new(const struct mk_json *answer)
 
 /* ---- using it ----------------------------------------------------------------------------- */
 
-struct wait { table_fn *fn; void *data; };
+struct wait { table_fn *fn; void *data; struct mk_json *commands; };
 
-static void on_commands(struct mk_inst *i, const struct mk_json *answer, void *data)
+static void use_commands(struct mk_inst *i, void *data)
 {
 	struct wait *w = data;
-	struct counted *c = answer != NULL ? counted_new(answer) : NULL;
+	struct counted *c = w->commands != NULL ? counted_new(w->commands) : NULL;
 
 	if (c != NULL)
 		replace(c);
@@ -187,6 +182,16 @@ static void on_commands(struct mk_inst *i, const struct mk_json *answer, void *d
 	w->fn(i, c != NULL ? &c->t : NULL, w->data);
 	release(c);
 	mk_free(w);
+}
+
+/* Other workers get the answer only after the core has dropped its reference: jansson does not order that. */
+static void on_commands(struct mk_inst *i, const struct mk_json *answer, void *data)
+{
+	((struct wait *)data)->commands = mk_json_share(answer);
+	if (answer != NULL)
+		mk_worker_ask(i, mk_worker_here(), use_commands, data);
+	else
+		use_commands(i, data);
 }
 
 void table_with(struct mk_inst *i, bool is_new, table_fn *fn, void *data)
@@ -201,6 +206,6 @@ void table_with(struct mk_inst *i, bool is_new, table_fn *fn, void *data)
 	}
 	release(c);
 	w = mk_alloc(sizeof *w);
-	*w = (struct wait){ fn, data };
+	*w = (struct wait){ fn, data, NULL };
 	mk_command_run(i, "commands", NULL, on_commands, w);
 }
