@@ -315,8 +315,8 @@ static bool complete(struct run *x, const struct gql_type *t, struct source v, s
 	if (v.shape != NULL && !(d == NULL ? shape_is_each_row(v.scope, v.shape)
 	    : d->kind == GQL_TYPE && shape_is_object(v.shape)))
 		v = (struct source){ .json = made = shape(v.scope, v.shape) };
-	const bool has_value = (v.shape != NULL || !json_is_null(v.json)) &&
-		(d == NULL ? list(x, t->of, v, c) : type_is_leaf(d) ? leaf(x, d, v.json) : object(x, d, v, c));
+	const bool has_value = (v.shape != NULL || !json_is_null(v.json)) && (d == NULL ? list(x, t->of, v, c)
+		: type_is_leaf(d) ? leaf(x, d, v.json) : object(x, d, v, c));
 
 	mk_json_free(&made);
 	if (!has_value) {
