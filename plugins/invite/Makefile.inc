@@ -4,7 +4,7 @@ modules_invite_so_SOURCES = plugins/invite/check.c plugins/invite/commands.c plu
 	plugins/invite/html.c plugins/invite/page.h plugins/invite/terms.c plugins/invite/texts.c \
 	plugins/invite/texts.h $(qr_sources) $(html_page_sources)
 nodist_modules_invite_so_SOURCES = $(html_page_generated)
-modules_invite_so_SOURCES += plugins/invite/own.c
+modules_invite_so_SOURCES += plugins/invite/own.c plugins/invite/receipt.c plugins/invite/receipt.h
 modules_invite_so_LDADD = $(QRENCODE_LIBS)
 modules_invite_so_CPPFLAGS = $(PLUGIN_CPPFLAGS) $(web_page_cppflags) $(QRENCODE_CFLAGS)
 modules_invite_so_CFLAGS = $(PLUGIN_CFLAGS)

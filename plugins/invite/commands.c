@@ -213,7 +213,7 @@ static void show_row(const struct invite *v, void *arg)
 	mk_cmd_secret(w->cmd, "page", page != NULL ? page : "");
 	mk_cmd_str(w->cmd, "kind", v->flags & INVITE_RESET ? "reset" : v->flags & INVITE_ADMIN ? "admin"
 		: v->flags & INVITE_ACCOUNT ? "account" : "contact");
-	mk_cmd_str(w->cmd, "group", t.group);
+	mk_cmd_str(w->cmd, "group", terms_have_group(w->inst, v, &t) ? t.group : "");
 	mk_cmd_str(w->cmd, "maker",
 		v->flags & (INVITE_BY_USER | INVITE_BY_OPERATOR) ? v->inviter : t.maker.name);
 }

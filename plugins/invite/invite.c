@@ -8,6 +8,7 @@
 #include <meerkat/url.h>
 
 #include "invite.h"
+#include "receipt.h"
 
 static const struct mk_conf_item items[] = {
 	MK_CONF_B(struct invites_conf, accounts, "no",
@@ -29,7 +30,7 @@ enum { ACCOUNTS };
 static const struct mk_metric m_accounts = { sizeof m_accounts, MK_COUNTER, "accounts_total",
 	"Accounts that were made with an invitation." };
 static const struct mk_metric *const metrics[] = { &m_accounts, NULL };
-static const struct mk_table *const tables[] = { &invite_table, &terms_table, NULL };
+static const struct mk_table *const tables[] = { &invite_table, &terms_table, &receipt_table, NULL };
 
 /* ---- for who makes accounts -------------------------------------------------------------------- */
 

@@ -7,6 +7,7 @@
  * contacts.c   makes contacts of those who were invited
  * commands.c   invitations by clients' menus and by meerkatctl
  * page.c       the page that a browser shows
+ * receipt.c    which browser has used a link
  * regions.c    invitations that were made in another region
  * invite.c     the service for registration, and the plugin
  */
@@ -103,6 +104,8 @@ extern const struct mk_table terms_table;
 int terms_write(struct mk_store *st, const struct invite *v, const struct terms *t);
 /* *out is empty on failure, and without INVITE_TERMS. */
 int terms_read(struct mk_store *st, const struct invite *v, struct terms *out);
+/* Whether it names a group, and that has not been deleted. */
+bool terms_have_group(struct mk_inst *i, const struct invite *v, const struct terms *t);
 /* Gives a new account its group and its rights. */
 void terms_apply(struct mk_inst *i, struct mk_store *st, const struct invite *v, const struct mk_jid *user);
 /* mk_invites_svc.reset */

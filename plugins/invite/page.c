@@ -7,9 +7,11 @@
 #include <meerkat/carry.h>
 #include <meerkat/fair.h>
 #include <meerkat/json.h>
+#include <meerkat/region.h>
 
 #include "../lib/web-page/shared-login.h"
 #include "page.h"
+#include "receipt.h"
 
 #define PATH "/invite/"
 
@@ -30,6 +32,7 @@ struct visit {
 	const char *token, *address;
 	const char *password, *repeat; /* of a POST                             */
 	const char *account;           /* that the form has made or reset       */
+	struct receipt receipt;
 	bool is_written;
 };
 
@@ -86,6 +89,24 @@ static const char *open_session(const struct page *p, struct mk_store *st, const
 	return secret;
 }
 
+/* The first answer may have been lost with its session. The password may have changed since. */
+static void show_receipt(struct mk_store *st, const struct visit *x)
+{
+	const struct page *p = &x->page;
+	struct mk_jid *user = NULL;
+
+	if (mk_jid_parsez(x->receipt.account, &user) < 0) {
+		html_failure(p, -MK_ENOENT);
+		return;
+	}
+	const bool logs_in = *x->password != '\0' && !mk_region_is_remote(user) &&
+		mk_account_plain(st, user, mk_strz(x->password)) == MK_AUTH_YES;
+
+	html_done(p, &(struct invite){ .flags = x->receipt.flags }, user,
+		logs_in ? open_session(p, st, user) : NULL);
+	mk_jid_unref(&user);
+}
+
 static void submit(struct mk_inst *i, struct mk_store *st, struct visit *x, const struct invite *v,
 	unsigned region)
 {
@@ -121,32 +142,61 @@ static void submit(struct mk_inst *i, struct mk_store *st, struct visit *x, cons
 	mk_jid_unref(&s.user);
 }
 
-static void look_up(struct mk_inst *i, struct mk_store *st, void *data)
+/* Writes the page, or returns an error. */
+static int write_page(struct mk_inst *i, struct mk_store *st, struct visit *x)
 {
-	struct visit *x = data;
 	struct page *p = &x->page;
+	const bool is_post = p->html.http->method(p->html.req) == MK_HTTP_POST;
+	const char *typed = field(p, "username");
 	struct invite v;
-	int region = invite_find(i, st, mk_strz(p->domain), x->token, &v);
+	int r, region = invite_find(i, st, mk_strz(p->domain), x->token, &v);
 
-	x->is_written = true;
 	if (region == -MK_ENOENT)
 		region = invite_find_elsewhere(i, st, mk_strz(p->domain), x->token, &v);
-	if (region < 0) {
-		html_failure(p, region);
-		return;
+	if ((r = receipt_read(st, &x->receipt)) < 0)
+		return r;
+	/* A link that has uses left still shows its form, since a family may share a browser. */
+	if (is_post ? receipt_matches(&x->receipt, typed, x->password)
+	            : region < 0 && x->receipt.account != NULL) {
+		show_receipt(st, x);
+		return 0;
 	}
+	if (region < 0)
+		return region;
+	if (is_post && (r = receipt_begin(st, &x->receipt, typed, x->password)) < 0)
+		return r;
+	if (x->receipt.browser == NULL)
+		receipt_set_cookie(p->html.http, p->html.req);
 	p->link = invite_link(i, p->arena, &v);
 	p->has_form = p->has_form && (v.flags & INVITE_SETS_PASSWORD);
 	if (v.flags & INVITE_RESET)
 		p->full_name = NULL;
 	if (v.username[0] != '\0')
 		p->username = v.username;
-	if (p->html.http->method(p->html.req) == MK_HTTP_POST)
+	if (is_post) {
 		submit(i, st, x, &v, (unsigned)region);
-	else if (v.flags & INVITE_RESET)
+		x->receipt.account = x->account;
+		x->receipt.flags = v.flags;
+		receipt_end(st, &x->receipt);
+	} else if (v.flags & INVITE_RESET) {
 		html_form(p, &v, NULL);
-	else
+	} else {
 		html_invitation(p, &v);
+	}
+	return 0;
+}
+
+static void look_up(struct mk_inst *i, struct mk_store *st, void *data)
+{
+	struct visit *x = data;
+	int r = write_page(i, st, x);
+
+	/* Another tap on the button was faster. */
+	if (r == -MK_ECONFLICT)
+		r = write_page(i, st, x);
+	if (r < 0)
+		html_failure(&x->page, r);
+	x->is_written = true;
 }
 
 static void name_is_set(struct mk_inst *i, const struct mk_json *answer, void *data)
@@ -230,6 +280,8 @@ static void on_page(struct mk_inst *i, const struct mk_http *h, struct mk_http_r
 	x->page.chat = shared_login_page(x->page.pages, PAGE_ORDER_CHAT);
 	x->page.login_page = x->page.chat != NULL ? x->page.chat
 		: shared_login_page(x->page.pages, PAGE_ORDER_ACCOUNT);
+	x->receipt = (struct receipt){ .domain = x->page.domain, .token = x->token,
+		.browser = receipt_browser(h, r) };
 	read_form(i, x);
 	if (mk_region_others() != 0)
 		mk_region_job(i, look_up, looked_up, x);

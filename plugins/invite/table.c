@@ -15,6 +15,7 @@
 
 #include "../lib/text/encode.h"
 #include "../lib/text/text.h"
+#include "receipt.h"
 
 #define HOUR_MS (60 * 60 * 1000)
 #define DAY_MS  (24 * HOUR_MS)
@@ -241,6 +242,7 @@ static void expire(struct mk_inst *, struct mk_store *st)
 			mk_delete(st, &invite_table, row->v);
 	if (c.status == MK_STORE_OK)
 		terms_expire(st);
+	receipt_expire(st);
 }
 
 int invite_start(struct mk_inst *i) { return mk_cluster_every(i, HOUR_MS, expire); }

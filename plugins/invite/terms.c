@@ -61,6 +61,15 @@ int terms_read(struct mk_store *st, const struct invite *v, struct terms *out)
 
 /* ---- using them ------------------------------------------------------------------------------ */
 
+bool terms_have_group(struct mk_inst *i, const struct invite *v, const struct terms *t)
+{
+	struct mk_inst *giver;
+	const struct mk_groups_svc *groups = mk_service_get(i, "groups", 1, &giver);
+	const int64_t created = groups != NULL ? groups->created(giver, v->domain, t->group) : 0;
+
+	return created != 0 && created <= t->made;
+}
+
 static int join_group(struct mk_inst *i, struct mk_store *st, const struct invite *v,
 	const struct mk_jid *user)
 {
