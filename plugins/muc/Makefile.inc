@@ -5,6 +5,7 @@ modules_muc_so_SOURCES = \
 	plugins/muc/affiliation.c plugins/muc/archive.c plugins/muc/arrive.c plugins/muc/avatar.c \
 	plugins/muc/catch_up.c plugins/muc/change.c plugins/muc/cluster.c plugins/muc/cluster.h \
 	plugins/muc/copy.c plugins/muc/copy.h plugins/muc/ctl.c plugins/muc/ctl_fields.c \
+	plugins/muc/ctl_address.c plugins/muc/ctl_address.h \
 	plugins/muc/ctl_fields.h plugins/muc/direct.c plugins/muc/disco.c plugins/muc/export.c \
 	plugins/muc/export.h plugins/muc/failover.c plugins/muc/fields.c plugins/muc/fields.h \
 	plugins/muc/form.c plugins/muc/form.h plugins/muc/guard.c plugins/muc/hats.c plugins/muc/hats.h \

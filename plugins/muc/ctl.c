@@ -8,6 +8,7 @@
  * waits for the answer; what they share is freed by who lets go of it last.
  */
 #include "requests.h"
+#include "ctl_address.h"
 #include "ctl_fields.h"
 #include "export.h"
 #include "members.h"
@@ -16,6 +17,7 @@
 #include <meerkat/region.h>
 #include <meerkat/carry.h>
 #include <meerkat/rights.h>
+#include <meerkat/svc/groups.h>
 
 #include <pthread.h>
 #include <stdio.h>
@@ -152,8 +154,12 @@ static int failure(struct mk_cmd *cmd, const struct mk_jid *room, const struct m
 	if (err == -MK_ENOENT && text.n == 0)
 		return mk_cmd_fail(cmd, err, "%s: no such room, or no occupant of that name",
 			mk_jid_full(room));
-	return mk_cmd_fail(cmd, err, "%s: %s%s%.*s", mk_jid_full(room), condition,
-		text.n != 0 ? ": " : "", (int)text.n, text.n != 0 ? text.p : "");
+	/* Clients get these without a text. */
+	if (text.n == 0)
+		text = mk_strz(mk_streq(condition, "conflict") && mk_cmd_arg(cmd, "affiliation") != NULL
+			? "A room needs an owner. Make somebody else an owner first."
+			: "The room does not allow that. Check its settings and affiliations.");
+	return mk_cmd_fail(cmd, err, "%s: %.*s (%s)", mk_jid_full(room), (int)text.n, text.p, condition);
 }
 
 static const struct mk_elem *call_room(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
@@ -351,7 +357,7 @@ enum mk_verdict operator_iq(struct mk_inst *i, struct room *r, struct mk_iq_req 
 	else if (mk_streq(mk_elem_name(ask), "standing"))
 		members_answer(r, ask, e);
 	else
-		return room_refuse_iq(q, MK_ERR_CONFLICT, "The room exists already.");
+		return room_refuse_iq(q, MK_ERR_CONFLICT, "The room exists already. Choose another address.");
 	mk_iq_result(q, e);
 	return MK_DONE;
 }
@@ -546,10 +552,20 @@ static int administrate(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st
 	return ask(i, c, st, true, query, &e);
 }
 
+static void warn_of_group(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, const struct mk_jid *user)
+{
+	struct mk_inst *giver;
+	const struct mk_groups_svc *groups = mk_service_get(i, "groups", 1, &giver);
+
+	if (groups != NULL && groups->has_given(giver, st, mk_cmd_arg_jid(c, "room"), user) > 0)
+		mk_cmd_warn(c, "a group makes %s a member again at the next login; remove the account from "
+			"the group, or ban it", mk_jid_full(user));
+}
+
 static const struct mk_arg affil_args[] = { ROOM_ARG,
 	{ "jid", MK_ARG_JID | MK_ARG_ANYBODY, true, "the user whose affiliation to change" },
 	{ "affiliation", MK_ARG_TEXT, true, "owner, admin, member, none, or outcast" },
-	{ "reason", MK_ARG_TEXT, true, "why" }, { 0 } };
+	{ "reason", MK_ARG_TEXT, true, "why" }, FORCE_ARG, { 0 } };
 COMMAND(affiliation, "muc affiliation", "GET /rooms/{room}/affiliations; PUT /rooms/{room}/affiliations",
 	"Lists the affiliations of a room, or changes one.", affil_args,
 	.result = "[jid, affiliation, nick, reason]")
@@ -570,8 +586,10 @@ COMMAND(affiliation, "muc affiliation", "GET /rooms/{room}/affiliations; PUT /ro
 			"none or outcast");
 	if (strchr(mk_jid_full(jid), '*') != NULL)
 		mk_cmd_warn(c, "'*' is no wildcard here; to cover all users of a domain, name the domain");
-	else if (strpbrk(mk_jid_full(jid), "@.") == NULL && mk_domain_type(jid) == NULL)
-		mk_cmd_warn(c, "'%s' was taken as a domain; a user's address has an @", mk_jid_full(jid));
+	if ((err = ctl_address_check(c, st, jid, a)) < 0)
+		return err;
+	if (a == AFFIL_NONE && mk_jid_local(jid).n != 0)
+		warn_of_group(i, c, st, jid);
 	return administrate(i, c, st,
 		(const char *const []){ "jid", mk_jid_full(jid), "affiliation", to, NULL });
 }
@@ -665,7 +683,7 @@ COMMAND_AT(MK_CMD_HERE | MK_CMD_THIS_REGION, service, "muc service", "GET /domai
 
 static const struct mk_arg create_args[] = { ROOM_ARG,
 	{ "owner", MK_ARG_JID | MK_ARG_ANYBODY, false, "the owner's bare JID; the room's own, for no owner" },
-	{ "fields", MK_ARG_WORDS, true, "FIELD=VALUE, as for muc config" }, { 0 } };
+	{ "fields", MK_ARG_WORDS, true, "FIELD=VALUE, as for muc config" }, FORCE_ARG, { 0 } };
 COMMAND(create, "muc create", "POST /rooms", "Creates a persistent room.", create_args)
 {
 	struct mk_elem *create = question(st, "create");
@@ -679,6 +697,8 @@ COMMAND(create, "muc create", "POST /rooms", "Creates a persistent room.", creat
 	if (words != NULL && ((err = fields_read(c, mk_store_arena(st), &limits, words, x)) < 0 ||
 	                      (err = fields_check_new(c, &limits, x)) < 0))
 		return err;            /* before anything is made                   */
+	if ((err = ctl_address_check(c, st, mk_cmd_arg_jid(c, "owner"), AFFIL_OWNER)) < 0)
+		return err;
 	mk_elem_set(create, "owner", mk_jid_full(mk_cmd_arg_jid(c, "owner")));
 	err = ask(i, c, st, true, create, &e);
 	return err < 0 || words == NULL || *words == '\0' ? err : ask(i, c, st, true, query, &e);

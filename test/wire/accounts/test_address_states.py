@@ -220,7 +220,7 @@ ORDER = {"muc create": -1, "muc-light create": -1, "account suspend": 1, "accoun
 NEED_HER_SOURCE = {"account check", "account confirm", "invite reset", "device-password create"}
 # These also take a former account, a service, a domain's administrator or a user of another server.
 ANY_ADDRESS = {"storage export", "storage erase", "extdisco list", "pubsub list", "http logins", "admin code",
-               "admin code-prepare", "admin code-status", "admin code-remove", "muc create",
+               "admin code-prepare", "admin code-status", "admin code-remove",
                "muc-light create", "muc-light member", "muc-light invite", "muc-light configure",
                "muc-light joined", "muc-light members", "muc-light leave", "muc-light kick"}
 # These find nothing to undo if an earlier command has failed.

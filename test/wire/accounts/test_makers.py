@@ -27,7 +27,7 @@ def prepare(s):
 def s():
     with contextlib.closing(mk.Server()) as s:
         prepare(s)
-        s.start().command("muc create", room=ROOM, owner="owner@" + DOMAIN)
+        s.start().command("muc create", room=ROOM, owner="owner@" + DOMAIN, force=True)
         yield s
 
 

@@ -39,7 +39,7 @@ def get(s, path, token=None):
 
 
 def create(s, name):
-    s.command("muc create", room=room(name), owner=user("owner"), fields="membersonly=1")
+    s.command("muc create", room=room(name), owner=user("owner"), fields="membersonly=1", force=True)
     return s.account(name)
 
 

@@ -78,6 +78,6 @@ def test_what_would_leave_a_room_open_gets_a_warning(s):
     created = s.ctl("muc", "create", room, OWNER, "name=A members_only=1", "password=Off")
     assert "members_only" in created.stderr
     assert s.command("muc info", room=room)["rows"][0]["password"] is False
-    for banned, warning in ("*@junk.test", "no wildcard"), ("eve", "as a domain"):
-        assert warning in s.ctl("muc", "affiliation", room, banned, "outcast").stderr
+    assert "no wildcard" in s.ctl("muc", "affiliation", room, "*@junk.test", "outcast").stderr
+    assert "as a domain" in s.request("muc affiliation", room=room, jid="eve", affiliation="outcast")["error"]
     assert s.ctl("muc", "affiliation", room, "junk.test", "outcast").stderr == ""

@@ -95,7 +95,7 @@ def test_a_held_affiliation_is_checked_when_it_is_released(people):
     assert (invitations(a, b), affiliations()) == ([], [[], [], []])
     banning.affiliation(a, b.bare, "outcast")
     for jid, affiliation in ("heir@" + s.domain, "owner"), (a.bare, "admin"):
-        s.command("muc affiliation", room=demoted.jid, jid=jid, affiliation=affiliation)
+        s.command("muc affiliation", room=demoted.jid, jid=jid, affiliation=affiliation, force=True)
     b.message(a.bare, "Who are you?")
     e = b.until(lambda e: e.find("{*}x/{*}invite") is not None)
     assert (e.get("from"), e.find("{*}x/{*}invite").get("from"), e.findtext("{*}x/{*}password"),

@@ -169,7 +169,7 @@ def test_each_node_takes_posts_and_they_share_the_rate(online):
 def test_it_goes_with_its_domain(s):
     room = "alerts@conference.guest.test"
     s.ctl("domain", "add", "guest.test", "people")
-    s.ctl("muc", "create", room, "owner@guest.test")
+    s.ctl("muc", "create", room, "owner@guest.test", "--force")
     path = urllib.parse.urlsplit(s.ctl_json("webhook", "create", room, "CI")[0]["url"]).path
     assert post(s, path) == 200
     s.ctl("domain", "remove", "guest.test")

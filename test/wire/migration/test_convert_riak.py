@@ -76,7 +76,7 @@ def check_import(url, make_server, connect):
         "contacts in a form that is not known", "records that belong to no account",
         "texts that came with subscription requests", "waiting messages that have expired")]
     s = make_server(ROOMS)
-    s.ctl("muc", "create", GARDEN.jid, JULIET)
+    s.ctl("muc", "create", GARDEN.jid, JULIET, "--force")
     s.ctl("import", url)
     assert "Banished" in s.ctl("account", "export", "-").stdout
     connect(Account("romeo", DOMAIN, "rosaline"), server=s)

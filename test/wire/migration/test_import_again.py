@@ -355,7 +355,7 @@ def test_sync_of_a_room(s, run, verify):
     assert run(second, jid, "--sync")["archived messages", "stored"] == 1
     assert verify(second, jid) == set()
     s.ctl("muc", "destroy", jid)
-    s.ctl("muc", "create", jid, "other@" + DOMAIN)
+    s.ctl("muc", "create", jid, "other@" + DOMAIN, "--force")
     assert [r for _, r in run(second, jid, "--sync")] == [
         "left out: they are here already, and no import has made them; --update takes them over"]
 
