@@ -4,6 +4,7 @@
  * A command that fails half way can be repeated, and then does the rest.
  */
 #include <meerkat/address_state.h>
+#include <meerkat/buf.h>
 #include <meerkat/carry.h>
 #include <meerkat/rights.h>
 
@@ -144,7 +145,7 @@ static int run_retitle(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	return r == -MK_EINVAL ? mk_cmd_fail(c, r, GROUP_NAME_RULE) : finish(c, r);
 }
 
-static int run_list(struct mk_inst *, struct mk_cmd *c, struct mk_store *st)
+static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 {
 	const struct mk_jid *member = mk_cmd_arg_jid(c, "member");
 	struct groups all = index_list(mk_store_arena(st), mk_jid_domain(mk_cmd_arg_jid(c, "domain")));
@@ -158,6 +159,7 @@ static int run_list(struct mk_inst *, struct mk_cmd *c, struct mk_store *st)
 		mk_cmd_bool(c, "everybody", all.v[k].flags & GROUP_EVERYBODY);
 		mk_cmd_int(c, "members", all.v[k].members.n);
 		mk_cmd_int(c, "rooms", all.v[k].rooms.n);
+		mk_cmd_int(c, "left_out", (int64_t)groups_left_out(i, st, &all.v[k]));
 	}
 	return 0;
 }
@@ -181,6 +183,63 @@ static int run_show(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 		show_addresses(c, "member", g.members);
 	}
 	return r;
+}
+
+static int run_left_out(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+{
+	enum { PAGE = 1000 };
+	const char *after = mk_cmd_arg(c, "after"), *domain = mk_cmd_arg(c, "domain");
+	int64_t left = mk_cmd_arg_int(c, "limit", PAGE);
+	struct mk_buf last = { 0 };
+	struct mk_str *names;
+	struct group g;
+	int n = left < 1 ? mk_cmd_fail(c, -MK_EINVAL, "the limit must be at least 1") : find(i, c, st, &g);
+
+	if (n < 0 || !(g.flags & GROUP_EVERYBODY))
+		return n;
+	mk_buf_addz(&last, after != NULL ? after : "");
+	for (n = PAGE; n == PAGE && left >= 0; mk_store_job_end(st)) {
+		const char *from = mk_buf_z(&last);
+
+		n = mk_account_list(st, id_of(c).domain, (struct mk_str){ from, strcspn(from, "@") }, PAGE,
+			&names);
+		for (int k = 0; k < n && left >= 0; k++) {
+			const char *jid = mk_arena_printf(mk_store_arena(st), "%.*s@%s", (int)names[k].n,
+				names[k].p, domain);
+			const bool is_member = index_has_member(id_of(c), mk_strz(jid));
+
+			if (!is_member && left-- == 0) {
+				mk_cmd_more(c, mk_buf_z(&last));
+			} else if (!is_member) {
+				mk_cmd_row(c);
+				mk_cmd_str(c, "jid", jid);
+			}
+			mk_buf_clear(&last);
+			mk_buf_addz(&last, jid);
+		}
+	}
+	mk_buf_free(&last);
+	return n < 0 && n != -MK_EPERM ? finish(c, -MK_EAGAIN) : 0;
+}
+
+static int run_of_room(struct mk_inst *, struct mk_cmd *c, struct mk_store *st)
+{
+	const struct mk_jid *room = mk_cmd_arg_jid(c, "room");
+	const struct mk_str domain = mk_claim_domain(room);
+
+	if (domain.n == 0)
+		return mk_cmd_fail(c, -MK_ENOENT, "%s is not the address of a room here", mk_jid_full(room));
+	const struct groups all = index_list(mk_store_arena(st), domain);
+
+	for (uint32_t k = 0; k < all.n; k++) {
+		if (!addresses_have(all.v[k].rooms, mk_jid_bare(room)))
+			continue;
+		mk_cmd_row(c);
+		mk_cmd_str(c, "domain", all.v[k].id.domain.p);
+		mk_cmd_str(c, "group", all.v[k].id.name);
+		mk_cmd_str(c, "title", all.v[k].title);
+	}
+	return 0;
 }
 
 static int add_room(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, const struct group *g,
@@ -270,9 +329,14 @@ static const struct mk_arg delete_args[] = { DOMAIN_ARG, GROUP_ARG,
 	{ "dry-run", MK_ARG_FLAG, true, "only count its members and rooms" }, { 0 } };
 static const struct mk_arg member_args[] = { DOMAIN_ARG, GROUP_ARG,
 	{ "jid", MK_ARG_JID, false, "an account or a room of that domain" }, { 0 } };
+static const struct mk_arg left_out_args[] = { DOMAIN_ARG, GROUP_ARG,
+	{ "after", MK_ARG_TEXT, true, "begin after this name" },
+	{ "limit", MK_ARG_INT, true, "the largest number of lines (1000)" }, { 0 } };
+static const struct mk_arg room_args[] = { { "room", MK_ARG_JID, false, "the room's address" }, { 0 } };
 
-#define COMMAND(verb, ...) &(const struct mk_command){ .size = sizeof(struct mk_command), \
-	.name = "group " #verb, .run = run_##verb, .who = MK_CMD_FOR_DOMAIN, \
+#define COMMAND(verb, ...) NAMED_COMMAND("group " #verb, run_##verb, __VA_ARGS__)
+#define NAMED_COMMAND(words, fn, ...) &(const struct mk_command){ .size = sizeof(struct mk_command), \
+	.name = words, .run = fn, .who = MK_CMD_FOR_DOMAIN, \
 	.place = MK_CMD_HERE | MK_CMD_THIS_REGION, __VA_ARGS__ }
 const struct mk_command *const groups_commands[] = {
 	COMMAND(create, .rest = "POST /domains/{domain}/groups", .args = create_args,
@@ -283,9 +347,14 @@ const struct mk_command *const groups_commands[] = {
 		.doc = "Changes the title of a group."),
 	COMMAND(list, .rest = "GET /domains/{domain}/groups", .args = list_args,
 		.doc = "Lists the groups of a domain.",
-		.result = "[group, title, everybody:bool, members:int, rooms:int]"),
+		.result = "[group, title, everybody:bool, members:int, rooms:int, left_out:int]"),
 	COMMAND(show, .rest = "GET /domains/{domain}/groups/{group}", .args = group_args,
 		.doc = "Lists the rooms and the members of a group.", .result = "[jid, kind]"),
+	NAMED_COMMAND("group left-out", run_left_out, .rest = "GET /domains/{domain}/groups/{group}/left-out",
+		.args = left_out_args, .result = "[jid]",
+		.doc = "Lists the accounts that are not in a group of everybody, as when it is full."),
+	NAMED_COMMAND("group of-room", run_of_room, .rest = "GET /rooms/{room}/groups", .args = room_args,
+		.doc = "Lists the groups whose members join a room.", .result = "[domain, group, title]"),
 	COMMAND(add, .rest = "PUT /domains/{domain}/groups/{group}/members/{jid}", .args = member_args,
 		.doc = "Adds an account to a group, or a room that its members join."),
 	COMMAND(remove, .rest = "DELETE /domains/{domain}/groups/{group}/members/{jid}", .args = member_args,

@@ -173,6 +173,16 @@ static void join_everybody(struct mk_inst *i, struct mk_store *st, const struct 
 	}
 }
 
+uint64_t groups_left_out(struct mk_inst *i, struct mk_store *st, const struct group *g)
+{
+	const struct groups_conf *conf = mk_inst_conf(i);
+	const uint64_t places = g->members.n > conf->max_members ? g->members.n : (uint64_t)conf->max_members;
+	uint64_t accounts = 0;
+
+	return (g->flags & GROUP_EVERYBODY) && mk_account_count(st, g->id.domain, &accounts) == 0 &&
+		accounts > places ? accounts - places : 0;
+}
+
 static void on_created(struct mk_inst *i, const struct mk_ev_account *ev, struct mk_store *st)
 {
 	join_everybody(i, st, ev->jid);
@@ -306,7 +316,14 @@ static void domain_health(struct mk_inst *i, struct mk_check *c, const struct mk
 	struct mk_inst *giver;
 
 	for (uint32_t k = 0; k < all.n; k++) {
-		if (all.v[k].members.n >= conf->max_members)
+		const unsigned long long left_out = groups_left_out(i, st, &all.v[k]);
+
+		if (left_out != 0)
+			mk_check_report(c, MK_CHECK_WARNING, "groups", mk_jid_full(domain),
+				"raise 'max_members' of the plugin groups; 'group left-out' lists them",
+				"the group '%s' is full; accounts that are left out: %llu", all.v[k].id.name,
+				left_out);
+		else if (all.v[k].members.n >= conf->max_members)
 			mk_check_report(c, MK_CHECK_WARNING, "groups", mk_jid_full(domain),
 				"raise 'max_members' of the plugin groups", "the group '%s' is full",
 				all.v[k].id.name);

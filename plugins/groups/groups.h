@@ -146,6 +146,8 @@ int rooms_start(struct mk_inst *i);
 
 /* Soon tells the clients of the accounts of index_take_changed. */
 void groups_push_soon(struct mk_inst *i);
+/* The number of accounts for which a group of everybody has no place; 0 if they can't be counted. */
+uint64_t groups_left_out(struct mk_inst *i, struct mk_store *st, const struct group *g);
 extern const struct mk_command *const groups_commands[];
 int portable_start(struct mk_inst *i);
 

@@ -72,7 +72,7 @@ def eventually(check):
 
 def private_room(s):
     room = Room("r%d@conference.%s" % (next(numbers), DOMAIN))
-    s.command("muc create", room=room.jid, owner="owner@" + DOMAIN, fields="membersonly=1")
+    s.command("muc create", room=room.jid, owner="owner@" + DOMAIN, fields="membersonly=1", force=True)
     return room
 
 
@@ -100,7 +100,8 @@ def test_members_see_each_other_while_they_share_a_group(s, connect):
     assert {g.text for g in item} == {"R&D <ü>", second.name} and outsider.roster() == {}
     first.do("delete")
     assert s.ctl_json("group", "list", DOMAIN, "--member", a.bare) == [
-        {"group": second.name, "title": second.name, "everybody": False, "members": 2, "rooms": 0}]
+        {"group": second.name, "title": second.name, "everybody": False, "members": 2, "rooms": 0,
+         "left_out": 0}]
     second.do("remove", jid=b.bare)
     sees(a, b, False)
     sees(b, a, False)

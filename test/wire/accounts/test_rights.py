@@ -33,7 +33,7 @@ s region-ca region-join region-address region-listen region-status region-where 
 s region-move region-replace region-remove region-secret
 s graphql-run
 s console-history backups-create backups-list backups-remove plugin-values upload-list
-d account-search last-logins muc-service
+d account-search last-logins muc-service group-left-out group-of-room
 s s2s-list s2s-reset s2s-why s2s-block s2s-unblock s2s-blocked
 s login-bans-list login-bans-add login-bans-lift firewall-rules
 d webhook-create webhook-list webhook-revoke

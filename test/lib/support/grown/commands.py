@@ -58,6 +58,8 @@ FIRST = f"""
     group create {DOMAIN} new
     group add {DOMAIN} staff {HALL.jid}
     group add
+    group left-out {DOMAIN} staff
+    group of-room {HALL.jid}
     api-token create
     api-token revoke {{id}}
     invite create
