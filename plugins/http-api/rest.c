@@ -123,7 +123,8 @@ static const char *put_text(struct rest *x, const char *name, const char *text)
 	const struct mk_json *arg = command_arg(x->route->command, name);
 	bool is_true = strcmp(text, "true") == 0 || strcmp(text, "1") == 0 || *text == '\0';
 
-	if (mk_json_get(x->args, name) != NULL)
+	/* No path can have the segment "." or "..". It has "-" instead, and the query has the name. */
+	if (mk_json_get(x->args, name) != NULL && !mk_streq(json_text_at(x->args, name), "-"))
 		return "an argument was given twice";
 	if (arg_is(arg, "secret"))
 		return "a secret must be in the body";

@@ -47,6 +47,7 @@ struct mk_http_req {
 	bool is_bearer, is_session, is_known, is_admin;
 	const char *admin_digest;      /* of the listener's credentials, if name is its administrator */
 	const char *logon_domain;      /* whose directory is to be asked about name; or NULL */
+	const char *suspension;        /* its reason, if another region refuses the right secret for it */
 	bool has_ended_session;
 	bool is_login_token;           /* secret is one that yields no other credential */
 	bool is_bearer_login;          /* that came as Bearer, but counts as a password */
@@ -162,6 +163,8 @@ struct http_who {
 	enum mk_auth_answer known;
 	bool is_domains, lacks_code, lacks_account, is_no_guess, is_login_token;
 	const char *grant;             /* for the field Meerkat-Grant, or NULL  */
+	int64_t login;                 /* the id of a limited session, for Meerkat-Login; or 0 */
+	const char *suspension;        /* from another region                   */
 	struct mk_cmd_asker asker;     /* of a token; for http_asker_fini       */
 };
 void http_check_here(struct mk_inst *i, struct mk_store *st, struct http_who *w);
@@ -196,7 +199,9 @@ int http_limited_open(struct mk_store *st, const struct mk_jid *account, struct 
 	int64_t generation, const char *agent);
 int http_limited_close(struct mk_store *st, const struct mk_jid *account, struct mk_str secret);
 enum mk_auth_answer http_limited_check(struct mk_store *st, const struct mk_jid *account,
-	struct mk_str secret);
+	struct mk_str secret, int64_t *id_out);
+/* The reason, in a, which may be empty; NULL if the account is not suspended. */
+const char *http_suspension(struct mk_arena *a, const struct mk_jid *account);
 int http_limited_start(struct mk_inst *i);
 int http_limited_password(struct mk_http_req *r, struct mk_store *st, bool is_renewed,
 	const char **password_out);

@@ -130,7 +130,7 @@ int http_limited_close(struct mk_store *st, const struct mk_jid *account, struct
 }
 
 enum mk_auth_answer http_limited_check(struct mk_store *st, const struct mk_jid *account,
-	struct mk_str secret)
+	struct mk_str secret, int64_t *id_out)
 {
 	struct mk_account_record record = { .size = sizeof record };
 	struct mk_row row;
@@ -145,7 +145,10 @@ enum mk_auth_answer http_limited_check(struct mk_store *st, const struct mk_jid 
 		return a;
 	if (mk_account_record(st, account, &record) < 0)
 		return MK_AUTH_LATER;
-	return is_valid(row.v, &record) ? MK_AUTH_YES : MK_AUTH_NO;
+	if (!is_valid(row.v, &record))
+		return MK_AUTH_NO;
+	*id_out = row.v[C_CREDENTIAL].as.i;
+	return MK_AUTH_YES;
 }
 
 int http_limited_revoke(struct mk_store *st, const struct mk_jid *account)

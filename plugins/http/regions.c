@@ -28,6 +28,8 @@ static struct mk_str answer_write(struct mk_arena *a, const struct http_who *w)
 	mk_json_put(o, "is_no_guess", mk_json_new_bool(w->is_no_guess));
 	mk_json_put(o, "is_login_token", mk_json_new_bool(w->is_login_token));
 	json_put_optional(o, "grant", w->grant);
+	json_put_optional(o, "suspension", w->suspension);
+	mk_json_put(o, "login", mk_json_new_int(w->login));
 	json_put_optional(o, "domain", asker->domain != NULL ? mk_jid_full(asker->domain) : NULL);
 	json_put_optional(o, "account", asker->account != NULL ? mk_jid_full(asker->account) : NULL);
 	json_put_optional(o, "name", asker->name);
@@ -54,7 +56,8 @@ static void check(struct mk_inst *i, struct mk_store *st, struct http_who *w)
 		http_check_here(i, st, w);
 	if (account == NULL)
 		account = w->asker.account;
-	if (w->known == MK_AUTH_YES && account != NULL && !w->is_domains && mk_account_is_suspended(account))
+	if (w->known == MK_AUTH_YES && account != NULL && !w->is_domains &&
+	    (w->suspension = http_suspension(w->arena, account)) != NULL)
 		w->known = MK_AUTH_NO;
 }
 
@@ -133,6 +136,8 @@ static enum mk_auth_answer answer_read(struct mk_str text, struct http_who *w)
 	w->is_no_guess = flag_of(o, "is_no_guess");
 	w->is_login_token = flag_of(o, "is_login_token");
 	w->grant = text_of(w->arena, o, "grant");
+	w->suspension = text_of(w->arena, o, "suspension");
+	w->login = json_int_at(o, "login");
 	if (known < MK_AUTH_YES || known > MK_AUTH_LATER ||
 	    (known == MK_AUTH_YES && w->account == NULL && !asker_read(o, w)))
 		known = MK_AUTH_LATER;

@@ -10,6 +10,7 @@
 
 #include <meerkat/activity.h>
 #include <meerkat/descriptors.h>
+#include <meerkat/import.h>
 #include <meerkat/login.h>
 #include <meerkat/server.h>
 #include <meerkat/svc/login-tokens.h>
@@ -17,6 +18,7 @@
 #include <strings.h>
 
 #include "../lib/first-giver/first_giver.h"
+#include "../lib/json-members/json_members.h"
 #include "../lib/totp/totp.h"
 
 static bool same_secret(struct mk_str a, const char *b)
@@ -64,6 +66,9 @@ static void take_result(struct mk_http_req *r, const struct http_who *w)
 	r->is_login_token |= w->is_login_token;
 	if (w->grant != NULL)
 		http_functions.set(r, "Meerkat-Grant", w->grant);
+	if (w->login != 0)
+		http_functions.set(r, "Meerkat-Login", mk_arena_printf(r->arena, "%lld", (long long)w->login));
+	r->suspension = w->suspension;
 	if (!r->is_bearer)
 		return;
 	r->asker = w->asker;
@@ -347,7 +352,7 @@ void http_check_here(struct mk_inst *i, struct mk_store *st, struct http_who *w)
 	else if (mk_region_is_remote(w->account))
 		w->known = MK_AUTH_UNKNOWN;
 	else if (w->is_limited)
-		w->known = http_limited_check(st, w->account, w->secret);
+		w->known = http_limited_check(st, w->account, w->secret, &w->login);
 	else
 		w->known = mk_account_plain_cached(w->account, w->secret) == 1 ? MK_AUTH_YES
 			: check_password(st, w);
@@ -522,6 +527,34 @@ static int challenge(struct mk_http_req *r)
 	return 401;
 }
 
+const char *http_suspension(struct mk_arena *a, const struct mk_jid *account)
+{
+	if (!mk_account_is_suspended(account))
+		return NULL;
+	char *reason = mk_suspended_reason(account);
+	const char *copy = mk_arena_strdup(a, reason != NULL ? reason : "");
+
+	mk_free(reason);
+	return copy;
+}
+
+/* As with SASL, only the right password learns of it (S-08). */
+static void tell_suspension(struct mk_http_req *r)
+{
+	const char *reason = r->known == MK_AUTH_YES ? http_suspension(r->arena, r->account) : r->suspension;
+
+	if (reason == NULL || r->is_bearer || r->is_session || !(r->route->flags & MK_HTTP_PROBLEMS))
+		return;
+	struct mk_json *o = mk_json_object();
+
+	json_put_text(o, "title", http_reason(401));
+	mk_json_put(o, "status", mk_json_new_int(401));
+	json_put_text(o, "detail", reason);
+	json_put_text(o, "code", "suspended");
+	http_functions.set(r, "Content-Type", "application/problem+json");
+	http_functions.write(r, json_finish(r->arena, &o));
+}
+
 static int retry_after(struct mk_http_req *r, uint32_t seconds)
 {
 	http_functions.set(r, "Retry-After", mk_arena_printf(r->arena, "%u", seconds));
@@ -645,6 +678,7 @@ int http_authorize(struct mk_inst *i, const struct settings *s, struct mk_http_r
 		mk_log(i, MK_INFO, "a wrong password or token came", "remote=%s scheme=%s",
 			mk_link_remote(l), scheme_of(r) != NULL ? scheme_of(r) : "");
 		raise_failed(r, failure_of(r), "401");
+		tell_suspension(r);
 		return challenge(r);
 	}
 	if (!r->is_known) {
