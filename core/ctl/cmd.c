@@ -106,9 +106,10 @@ static int check_arg(struct mk_cmd *c, const struct mk_arg *a, const json_t *v)
 	if (mk_jid_parsez(json_string_value(v), &j) < 0 ||
 	    (mk_arg_type(a) == MK_ARG_DOMAIN && (mk_jid_local(j).n != 0 || !mk_jid_is_bare(j)))) {
 		mk_jid_unref(&j);
-		return mk_cmd_fail(c, -MK_EJID, "'%s' is not a valid %s: %s", a->name,
-			mk_arg_type(a) == MK_ARG_DOMAIN ? "domain" : "JID",
-			json_string_length(v) != 0 ? json_string_value(v) : "it is empty");
+		return mk_cmd_fail(c, -MK_EJID, "'%s' is not a valid %s, without spaces (argument '%s')",
+			json_string_value(v), mk_arg_type(a) == MK_ARG_DOMAIN
+			? "domain; write it like example.org" : "address; write it like alice@example.org",
+			a->name);
 	}
 	mk_assert(c->jid_n < sizeof c->jids / sizeof *c->jids);
 	c->jid_names[c->jid_n] = a->name;

@@ -45,16 +45,19 @@ static void assert_error(json_t *answer, const char *code, const char *error)
 	json_decref(answer);
 }
 
+#define NO_ADDRESS "is not a valid address; write it like alice@example.org, without spaces (argument 'user')"
+#define NO_DOMAIN "is not a valid domain; write it like example.org, without spaces (argument 'domain')"
+
 static void test_arguments_are_checked_before_the_command_runs(void **state)
 {
 	static const struct { const char *args, *code, *error; } t[] = {
 		{ "{}", "invalid", "'say' needs the argument 'user': who" },
 		{ "{\"user\":null}", "invalid", "'user' must be text" },
 		{ "{\"user\":7}", "invalid", "'user' must be text" },
-		{ "{\"user\":\"\"}", "jid", "'user' is not a valid JID: it is empty" },
-		{ "{\"user\":\"a@@b\"}", "jid", "'user' is not a valid JID: a@@b" },
-		{ "{\"user\":\"a@b\",\"domain\":\"x@y\"}", "jid", "'domain' is not a valid domain: x@y" },
-		{ "{\"user\":\"a@b\",\"domain\":\"y/z\"}", "jid", "'domain' is not a valid domain: y/z" },
+		{ "{\"user\":\"\"}", "jid", "'' " NO_ADDRESS },
+		{ "{\"user\":\"a@@b\"}", "jid", "'a@@b' " NO_ADDRESS },
+		{ "{\"user\":\"a@b\",\"domain\":\"x@y\"}", "jid", "'x@y' " NO_DOMAIN },
+		{ "{\"user\":\"a@b\",\"domain\":\"y/z\"}", "jid", "'y/z' " NO_DOMAIN },
 		{ "{\"user\":\"a@b\",\"n\":\"1x\"}", "invalid", "'n' must be a whole number" },
 		{ "{\"user\":\"a@b\",\"n\":1.5}", "invalid", "'n' must be a whole number" },
 		{ "{\"user\":\"a@b\",\"n\":\"99999999999999999999\"}", "invalid",

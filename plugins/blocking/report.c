@@ -10,6 +10,7 @@
 #include <meerkat/cursor.h>
 #include <meerkat/quota.h>
 #include <meerkat/status.h>
+#include <meerkat/words.h>
 #include <meerkat/svc/events.h>
 #include <meerkat/table_home.h>
 #include <meerkat/utf8.h>
@@ -324,6 +325,43 @@ static int show_page(struct mk_cmd *c, struct mk_store *st, const struct mk_rows
 	return 0;
 }
 
+static bool contains(struct mk_arena *a, const struct mk_value *row, const char *text)
+{
+	static const int searched[] = { C_ABOUT, C_REPORTER, C_TEXT };
+	const char *wanted = mk_words_fold(a, mk_strz(text)).p;
+
+	for (size_t k = 0; k < sizeof searched / sizeof *searched; k++)
+		if (row[searched[k]].type != 0 &&
+		    strstr(mk_words_fold(a, mk_value_str(&row[searched[k]])).p, wanted) != NULL)
+			return true;
+	return false;
+}
+
+/* As mk_query, for the rows that contain a text. It stops at the first page of storage that has any. */
+static enum mk_store_status search(struct mk_cmd *c, struct mk_store *st, const struct mk_value *partition,
+	struct mk_range range, struct mk_rows *out)
+{
+	const uint32_t limit = range.limit;
+	struct mk_value cursor;
+
+	range.limit = SHOWN;
+	for (;; mk_store_job_end(st)) {
+		struct mk_rows page = { 0 };
+		const enum mk_store_status s = mk_query(st, &report_table, partition, &range, &page);
+		struct mk_row *found = mk_arena_alloc(mk_store_arena(st), (page.n + 1) * sizeof *found);
+		uint32_t n = 0;
+
+		for (uint32_t k = 0; s == MK_STORE_OK && k < page.n; k++)
+			if (contains(mk_store_arena(st), page.row[k].v, mk_cmd_arg(c, "text")))
+				found[n++] = page.row[k];
+		*out = (struct mk_rows){ found, n < limit ? n : limit, page.more || n > limit };
+		if (s != MK_STORE_OK || n != 0 || !page.more)
+			return s;
+		cursor = page.row[page.n - 1].v[C_ID];
+		range.before = &cursor;
+	}
+}
+
 static int run_list(struct mk_inst *, struct mk_cmd *c, struct mk_store *st)
 {
 	const struct mk_jid *about = mk_cmd_arg_jid(c, "about");
@@ -345,7 +383,8 @@ static int run_list(struct mk_inst *, struct mk_cmd *c, struct mk_store *st)
 		equals[C_ABOUT] = mk_textz(mk_jid_full(about));
 		newest.equals = equals;
 	}
-	s = mk_query(st, &report_table, &partition, &newest, &rows);
+	s = mk_cmd_arg(c, "text") != NULL ? search(c, st, &partition, newest, &rows)
+		: mk_query(st, &report_table, &partition, &newest, &rows);
 	if (s != MK_STORE_OK && s != MK_STORE_NOTFOUND)
 		return cmd_no_storage(c);
 	return rows.n != 0 ? show_page(c, st, &rows) : 0;
@@ -355,7 +394,9 @@ static const struct mk_arg list_args[] = {
 	{ "domain", MK_ARG_DOMAIN, false, "the domain of those who reported" },
 	{ "about", MK_ARG_JID | MK_ARG_ANYBODY, true, "only reports about this address" },
 	{ "after", MK_ARG_TEXT, true, "begin after the report with this id" },
-	{ "limit", MK_ARG_INT, true, "the largest number of reports (1000)" }, { 0 }
+	{ "limit", MK_ARG_INT, true, "the largest number of reports (1000)" },
+	{ "text", MK_ARG_TEXT | MK_ARG_PRIVATE, true, "only reports whose addresses or text contain this" },
+	{ 0 }
 };
 static const struct mk_command command_list = { .size = sizeof command_list,
 	.name = "blocking reports",

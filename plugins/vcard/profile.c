@@ -38,7 +38,7 @@ static int is_visible(struct mk_inst *i, struct mk_store *st, const struct mk_ji
 {
 	struct way w = { viewer, person, false };
 
-	if (mk_jid_bare_eq(viewer, person))
+	if (viewer == NULL || mk_jid_bare_eq(viewer, person))
 		return 1;
 	mk_service_each(i, mk_jid_domain(viewer), MK_SEND_GUARD, 1, ask_guard, &w);
 	return w.is_barred ? 0 : mk_blocking_check(i, st, person, viewer, MK_BLOCKING_IQ_IN);

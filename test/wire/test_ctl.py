@@ -222,15 +222,19 @@ def test_accounts_are_listed_in_order_and_in_pages(s):
     assert s.ctl_json("account", "list", s.strange, "pageb")[0]["jid"] == "pagec@" + s.strange
 
 
+NO_ADDRESS = "is not a valid address; write it like alice@example.org, without spaces (argument 'jid')"
+NO_DOMAIN = "is not a valid domain; write it like example.org, without spaces (argument 'domain')"
+
+
 @pytest.mark.parametrize("words,complaint", [
-    (("account", "register", "a b@meerkat.test", "x"), "'jid' is not a valid JID: a b@meerkat.test"),
+    (("account", "register", "a b@meerkat.test", "x"), "'a b@meerkat.test' " + NO_ADDRESS),
     (("account", "register", "meerkat.test", "x"), "expected user@domain: meerkat.test"),
     (("account", "register", "a@meerkat.test/r", "x"),
      "expected user@domain: a@meerkat.test/r"),
     (("account", "register", "a@elsewhere.test", "x"),
      "this server has no enabled domain elsewhere.test"),
     (("account", "list", "elsewhere.test"), "there is no domain elsewhere.test"),
-    (("account", "list", "a@meerkat.test"), "'domain' is not a valid domain: a@meerkat.test"),
+    (("account", "list", "a@meerkat.test"), "'a@meerkat.test' " + NO_DOMAIN),
     (("account", "list", "meerkat.test", "--limit", "0"), "'limit' must be from 1 to 1000000"),
     (("account", "list", "meerkat.test", "--limit", "x"), "'limit' must be a whole number"),
 ])
@@ -665,8 +669,8 @@ def test_an_empty_answer(s):
 def test_what_is_asked_for_but_not_there(s):
     for words, why in ((("session", "list", "nowhere.test"), "there is no domain nowhere.test"),
                        (("domain", "list", "no-such"), "there is no host type 'no-such'"),
-                       (("account", "count", ""), "'domain' is not a valid domain: it is empty"),
-                       (("account", "check", "a@b@c"), "'jid' is not a valid JID: a@b@c"),
+                       (("account", "count", ""), "'' " + NO_DOMAIN),
+                       (("account", "check", "a@b@c"), "'a@b@c' " + NO_ADDRESS),
                        (("account", "register", "a@" + s.domain, ""), "the password of a@%s "
                         "can't be set: it is empty, too long, or has characters that no "
                         "password may have" % s.domain)):

@@ -16,6 +16,7 @@
 #include <meerkat/svc/profiles.h>
 #include <meerkat/svc/registration.h>
 #include <meerkat/svc/self-service.h>
+#include <meerkat/words.h>
 #include "domain/domain.h"
 #include "account/account.h"
 #include "account/person.h"
@@ -476,44 +477,105 @@ ACCOUNT_COMMAND(account_list, "account list", "GET /domains/{domain}/accounts",
 	return 0;
 }
 
-static void add_match(struct mk_cmd *c, struct mk_str name, const struct mk_jid *domain)
-{
-	struct mk_jid *j;
+struct account_search {
+	struct mk_cmd *cmd;
+	const char *text;              /* as it was given                       */
+	struct mk_str in_user;         /* prepared as a user name; n 0: none can contain the text */
+	int left;                      /* rows; -1: a further one matches       */
+	struct mk_buf cursor;
+};
 
-	if (mk_jid_make(name, mk_jid_domain(domain), MK_STR_NONE, &j) < 0)
-		return;
-	mk_cmd_row(c);
-	mk_cmd_str(c, "jid", mk_jid_full(j));
-	mk_cmd_bool(c, "suspended", mk_account_is_suspended(j));
-	mk_cmd_bool(c, "administrator", mk_account_rights(j) != MK_RIGHTS_NONE);
-	mk_jid_unref(&j);
+/* Each word must occur, whatever its case and accents. */
+static bool name_matches(struct mk_arena *a, const char *name, const char *text)
+{
+	const struct mk_str folded = mk_words_fold(a, mk_strz(name));
+
+	for (const char *word = mk_words_fold(a, mk_strz(text)).p; *word != '\0'; word += strspn(word, " ")) {
+		const size_t n = strcspn(word, " ");
+
+		if (memmem(folded.p, folded.n, word, n) == NULL)
+			return false;
+		word += n;
+	}
+	return true;
 }
 
-/* Reads the names behind `cursor` in batches, and frees each batch, so that memory stays flat. */
-static int search_accounts(struct mk_cmd *c, struct mk_store *st, struct mk_str text, int limit,
-	struct mk_buf *cursor)
+static bool user_matches(const struct account_search *s, struct mk_str user)
 {
-	enum { BATCH = 2000 };
-	const struct mk_jid *d = mk_cmd_arg_jid(c, "domain");
+	return *s->text == '\0' ||
+		(s->in_user.n != 0 && memmem(user.p, user.n, s->in_user.p, s->in_user.n) != NULL);
+}
+
+static void add_match(struct account_search *s, const struct mk_profile *p)
+{
+	const struct mk_str user = mk_jid_local(p->jid);
+
+	if (s->left-- == 0) {
+		mk_cmd_more(s->cmd, mk_buf_z(&s->cursor));
+		return;
+	}
+	mk_cmd_row(s->cmd);
+	mk_cmd_str(s->cmd, "jid", mk_jid_full(p->jid));
+	mk_cmd_bool(s->cmd, "suspended", mk_account_is_suspended(p->jid));
+	mk_cmd_bool(s->cmd, "administrator", mk_account_rights(p->jid) != MK_RIGHTS_NONE);
+	if (mk_cmd_flag(s->cmd, "names"))
+		mk_cmd_str(s->cmd, "name", p->name);
+	mk_buf_clear(&s->cursor);
+	mk_buf_add(&s->cursor, user.p, user.n);
+}
+
+/* For at most MK_PROFILES_BATCH users. */
+static int search_among(struct account_search *s, struct mk_store *st, const struct mk_str *users, int n)
+{
+	const bool has_names = mk_cmd_flag(s->cmd, "names"), only_suspended = mk_cmd_flag(s->cmd, "suspended");
+	const struct mk_str domain = mk_jid_domain(mk_cmd_arg_jid(s->cmd, "domain"));
+	struct mk_jid *jids[MK_PROFILES_BATCH];
+	struct mk_profile people[MK_PROFILES_BATCH];
+	uint32_t count = 0;
+
+	for (int k = 0; k < n; k++) {
+		if ((!has_names && !user_matches(s, users[k])) ||
+		    mk_jid_make(users[k], domain, MK_STR_NONE, &jids[count]) < 0)
+			continue;
+		people[count] = (struct mk_profile){ .jid = jids[count] };
+		if (only_suspended && !mk_account_is_suspended(jids[count]))
+			mk_jid_unref(&jids[count]);
+		else
+			count++;
+	}
+	const int r = has_names ? mk_profiles_read(st, NULL, people, count) : 0;
+
+	for (uint32_t k = 0; k < count; k++) {
+		if (r == 0 && s->left >= 0 && (user_matches(s, mk_jid_local(jids[k])) ||
+		    (people[k].name != NULL && name_matches(mk_store_arena(st), people[k].name, s->text))))
+			add_match(s, &people[k]);
+		mk_jid_unref(&jids[k]);
+	}
+	return r < 0 ? mk_cmd_fail(s->cmd, r, "storage does not answer") : 0;
+}
+
+/* Reads the names behind the cursor in batches, and frees each batch, so that memory stays flat. */
+static int search_accounts(struct account_search *s, struct mk_store *st)
+{
+	enum { BATCH = 20 * MK_PROFILES_BATCH };
+	const struct mk_jid *d = mk_cmd_arg_jid(s->cmd, "domain");
 	struct mk_str *users;
 
 	for (int n = BATCH; n == BATCH; mk_store_job_end(st)) {
-		if (!mk_cmd_goes_on(c))
-			return mk_cmd_stopping(c);
-		n = mk_account_list(st, mk_jid_domain(d), mk_strz(mk_buf_z(cursor)), BATCH, &users);
-		if (n < 0)
-			return account_error(c, n, d);
-		for (int k = 0; k < n; k++) {
-			if (text.n == 0 || memmem(users[k].p, users[k].n, text.p, text.n) != NULL) {
-				if (limit-- == 0) {
-					mk_cmd_more(c, mk_buf_z(cursor));
-					return 0;
-				}
-				add_match(c, users[k], d);
-			}
-			mk_buf_clear(cursor);
-			mk_buf_add(cursor, users[k].p, users[k].n);
+		if (!mk_cmd_goes_on(s->cmd))
+			return mk_cmd_stopping(s->cmd);
+		n = mk_account_list(st, mk_jid_domain(d), mk_strz(mk_buf_z(&s->cursor)), BATCH, &users);
+		if (n <= 0)
+			return n < 0 ? account_error(s->cmd, n, d) : 0;
+		for (int k = 0; k < n; k += MK_PROFILES_BATCH) {
+			const int r = search_among(s, st, users + k,
+				n - k < MK_PROFILES_BATCH ? n - k : MK_PROFILES_BATCH);
+
+			if (r < 0 || s->left < 0)
+				return r;
 		}
+		mk_buf_clear(&s->cursor);
+		mk_buf_add(&s->cursor, users[n - 1].p, users[n - 1].n);
 	}
 	return 0;
 }
@@ -522,26 +584,30 @@ static const struct mk_arg args_account_search[] = {
 	{ "domain", MK_ARG_DOMAIN, false, "the domain" },
 	{ "text", MK_ARG_TEXT, true, "a part of the name before the @, in any case" },
 	{ "after", MK_ARG_TEXT, true, "begin after this name" },
-	{ "limit", MK_ARG_INT, true, "the largest number of lines (1000)" }, { 0 }
+	{ "limit", MK_ARG_INT, true, "the largest number of lines (1000)" },
+	{ "names", MK_ARG_FLAG, true, "also search and show the names in profiles, which is slower" },
+	{ "suspended", MK_ARG_FLAG, true, "only suspended accounts" }, { 0 }
 };
 ACCOUNT_COMMAND(account_search, "account search", "GET /domains/{domain}/accounts/search",
 	"Lists the accounts whose name contains a text, with their state.", args_account_search,
-	.result = "[jid, suspended:bool, administrator:bool]")
+	.result = "[jid, suspended:bool, administrator:bool, name]")
 {
 	const char *text = mk_cmd_arg(c, "text"), *after = mk_cmd_arg(c, "after");
-	struct mk_buf cursor = { 0 };
-	struct mk_jid *folded;
-	int limit = mk_cmd_limit(c), r;
+	struct account_search s = { .cmd = c, .text = text != NULL ? text : "", .left = mk_cmd_limit(c) };
+	struct mk_jid *folded = NULL;
+	int r;
 
 	UNUSED;
-	if (limit < 0)
-		return limit;
-	if (mk_jid_make(mk_strz(text), mk_jid_domain(mk_cmd_arg_jid(c, "domain")), MK_STR_NONE, &folded) < 0)
+	if (s.left < 0)
+		return s.left;
+	if (mk_jid_make(mk_strz(text), mk_jid_domain(mk_cmd_arg_jid(c, "domain")), MK_STR_NONE, &folded) == 0)
+		s.in_user = mk_jid_local(folded);
+	else if (!mk_cmd_flag(c, "names"))
 		return mk_cmd_fail(c, -MK_EINVAL, "the text has characters that no user name can have");
 	if (after != NULL)
-		mk_buf_add(&cursor, after, strcspn(after, "@"));
-	r = search_accounts(c, st, mk_jid_local(folded), limit, &cursor);
-	mk_buf_free(&cursor);
+		mk_buf_add(&s.cursor, after, strcspn(after, "@"));
+	r = search_accounts(&s, st);
+	mk_buf_free(&s.cursor);
 	mk_jid_unref(&folded);
 	return r;
 }

@@ -35,7 +35,8 @@ struct mk_profile {
 #define MK_ROOM_PROFILES "room-profiles"
 struct mk_profiles_svc {
 	uint32_t size;
-	/* Fills in what viewer may see of at most MK_PROFILES_BATCH addresses of this region. */
+	/* Fills in what viewer may see of at most MK_PROFILES_BATCH addresses of this region. For
+	 * accounts it may be NULL, which stands for an administrator. */
 	int (*read)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *viewer,
 		struct mk_profile *const *profiles, uint32_t n);
 
