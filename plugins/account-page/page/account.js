@@ -2,7 +2,7 @@
 
 import { showLogin } from "./lib/frame.js";
 import { button, dialog, el, newPassword, row, t } from "./lib/parts.js";
-import { Problem, ask } from "./lib/server.js";
+import { Problem, ask, get } from "./lib/server.js";
 import { deleteChatCopies } from "./lib/chat-copies.js";
 
 const changePassword = (me) => dialog({
@@ -31,11 +31,18 @@ const removeAccount = (me) => dialog({
 	},
 });
 
-const section = (name, isAllowed, open, kind) => el("section", { class: "sheet" }, el("h2", {}, t(name)),
-	el("p", {}, t(isAllowed ? name + "_help" : "ask_administrator")), isAllowed && row(button(t(name), open, kind)));
+// refusal: the key of the text that stands in place of the button.
+const section = (name, refusal, open, kind) => el("section", { class: "sheet" }, el("h2", {}, t(name)),
+	el("p", {}, t(refusal || name + "_help")), !refusal && row(button(t(name), open, kind)));
 
 export const account = {
-	draw: ({ me }) => [t("page_account"), el("p", {}, me.name),
-		section("change_password", me.features.password_change, () => changePassword(me), "main"),
-		section("remove_account", me.features.removal, () => removeAccount(me), "danger")],
+	// The login may have ended, and the rights may have changed.
+	async draw({ me }) {
+		const { password_change, removal, administrator } = await get(me.path + "/features");
+
+		return [t("page_account"), el("p", {}, me.name),
+			section("change_password", !password_change && "ask_administrator", () => changePassword(me), "main"),
+			section("remove_account", administrator ? "administrator_stays" : !removal && "ask_administrator",
+				() => removeAccount(me), "danger")];
+	},
 };

@@ -1,6 +1,7 @@
 // The browsers that are logged in to the web chat and this page, the newest first.
 
 import { t, when } from "./lib/parts.js";
+import { thisLogin } from "./lib/request.js";
 import { list, maybe, part } from "./lib/server.js";
 
 // Browsers also name their relatives in the User-Agent, so the first match counts.
@@ -18,6 +19,7 @@ export const browserSection = (me) => ({
 	name: "browsers",
 	load: async () => (await maybe(list(me.path + "/web-logins"), []))
 		.sort((a, b) => b.id.localeCompare(a.id, "en", { numeric: true })),
-	columns: [[t("device"), nameOf, "wide"], [t("since"), (b) => when(b.created)]],
+	columns: [[t("device"), (b) => b.id === thisLogin.id ? t("browser_this", { name: nameOf(b) }) : nameOf(b), "wide"],
+		[t("since"), (b) => when(b.created)]],
 	target: (b) => [me.path + "/web-logins/" + part(b.id)],
 });

@@ -1,6 +1,6 @@
 // What several views share.
 
-import { button, choice, dialog, el, explain, field, modal, reporting, row, t, tell } from "./lib/parts.js";
+import { button, choice, dialog, el, explain, field, modal, row, t, tell } from "./lib/parts.js";
 import { ask, get, list, part } from "./lib/server.js";
 
 export const PAGE = 50;                        // rows
@@ -11,6 +11,8 @@ export const go = (view, name) => location.assign(`#/${view}` + (name ? "/" + pa
 export const mark = (kind, text) => el("span", { class: kind }, text);
 export const note = (text) => el("p", { class: "weak" }, text);
 export const fullAddress = (name, domain) => name.includes("@") ? name.trim() : name.trim() + "@" + domain;
+// Nobody can lock herself out on these pages, so one administrator is always left.
+export const isSelf = ({ me }, jid) => jid === me.name.toLowerCase();
 export const optional = { required: false };
 export const addressField = (name, label, more) => [name, label, { autocapitalize: "none", spellcheck: "false", ...more }];
 
@@ -27,7 +29,7 @@ export const nodeColumn = (rows) => rows.some((r) => r.node) ? [[t("node"), (r) 
 export async function change(ctx, method, path, args, options) {
 	const answer = await ask(method, path, args, options);
 	tell(answer?.warning ?? t("done"));
-	ctx.refresh();
+	await ctx.refresh();
 	return answer;
 }
 
@@ -43,19 +45,24 @@ export const dialogButton = (title, description, kind) => button(title, () => di
 // A button in a table's row, which asks before it acts.
 export const removeButton = (title, text, action) => dialogButton(title, { text, action, kind: "danger" }, "small danger");
 
-// A search field. find(text) gives the element that shows the result.
-export async function search(label, find) {
-	const result = el("div", {}, await find(""));
+// A search field, and checkboxes: [name, label]. find({search, ...}) gives the element that shows the result.
+// The address keeps the values, so they outlast Back, a reload and a change.
+export async function search(ctx, label, find, ...switches) {
+	const show = (values) => find(values).catch((problem) => el("p", { role: "alert" }, explain(problem)));
+	const first = { search: "", ...ctx.query }, result = el("div", {}, await show(first));
 	let latest = 0;
-	const box = el("form", { class: "row", role: "search", submit: (event) => {
+	const box = el("form", { class: "row search", role: "search", submit: async (event) => {
 		const mine = ++latest;
+		const values = { ...Object.fromEntries(new FormData(box)), search: box.elements.search.value.trim() };
+
 		event.preventDefault();
-		reporting(async () => {
-			const found = await find(box.elements.search.value.trim());
-			if (mine === latest)
-				result.replaceChildren(found);
-		});
-	} }, field(label, { name: "search", type: "search", autocapitalize: "none", size: 16 }), el("button", {}, t("search")));
+		ctx.remember(values);
+		const found = await show(values);
+		if (mine === latest)
+			result.replaceChildren(found);
+	} }, field(label, { name: "search", type: "search", autocapitalize: "none", size: 16, value: first.search }),
+	el("button", {}, t("search")), switches.map(([name, text]) =>
+		field(text, { name, type: "checkbox", checked: name in first, change: () => box.requestSubmit() })));
 	return [box, result];
 }
 

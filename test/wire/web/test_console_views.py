@@ -150,7 +150,7 @@ def test_a_room_and_its_members(s, console):
     room = "tea@" + s.rooms
     console.visit("rooms")
     console.dialog("Create a room", room="tea", roomname="Tea")
-    console.dialog("Add a member", jid="bob@" + DOMAIN)
+    console.dialog("Add a member", jid=s.account("bob").jid)
     console.dialog("Edit", "bob@", affiliation="admin")
     console.dialog("Edit", "Password", value="sugar")
     console.run("document.getElementById('news').replaceChildren()")

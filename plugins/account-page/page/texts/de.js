@@ -2,8 +2,10 @@
 export default {
 	account_removed: "Ihr Konto wurde gelöscht.",
 	address: "IP-Adresse",
+	administrator_stays: "Sie sind Administrator. Ein anderer Administrator muss Ihr Konto oder Ihre Rechte entfernen.",
 	app: "App",
 	ask_administrator: "Wenden Sie sich dafür an die Administration.",
+	browser_this: "{name} (dieser Browser)",
 	browser_unknown: "Unbekannter Browser",
 	browsers: "Browser",
 	browsers_question: "{name} wird vom Webchat und von dieser Seite abgemeldet.",

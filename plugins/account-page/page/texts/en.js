@@ -2,8 +2,10 @@
 export default {
 	account_removed: "Your account has been removed.",
 	address: "IP address",
+	administrator_stays: "You are an administrator. Another administrator has to remove your account or your rights.",
 	app: "App",
 	ask_administrator: "Ask your administrator for this.",
+	browser_this: "{name} (this browser)",
 	browser_unknown: "Unknown browser",
 	browsers: "Browsers",
 	browsers_question: "{name} will be logged out of the web chat and this page.",

@@ -2,8 +2,10 @@
 export default {
 	account_removed: "Tu cuenta se ha eliminado.",
 	address: "Dirección IP",
+	administrator_stays: "Eres administrador. Otro administrador tiene que eliminar tu cuenta o tus permisos.",
 	app: "Aplicación",
 	ask_administrator: "Pídeselo a tu administrador.",
+	browser_this: "{name} (este navegador)",
 	browser_unknown: "Navegador desconocido",
 	browsers: "Navegadores",
 	browsers_question: "Se cerrará la sesión de {name} en el chat web y en esta página.",

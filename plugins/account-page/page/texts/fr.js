@@ -2,8 +2,10 @@
 export default {
 	account_removed: "Votre compte a été supprimé.",
 	address: "Adresse IP",
+	administrator_stays: "Vous êtes administrateur. Un autre administrateur doit supprimer votre compte ou vos droits.",
 	app: "Application",
 	ask_administrator: "Demandez-le à votre administrateur.",
+	browser_this: "{name} (ce navigateur)",
 	browser_unknown: "Navigateur inconnu",
 	browsers: "Navigateurs",
 	browsers_question: "{name} sera déconnecté du chat web et de cette page.",

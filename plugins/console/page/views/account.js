@@ -3,7 +3,7 @@
 import { button, bytes, confirmation, duration, el, facts, newPassword, number, row, t, table, when }
 	from "../lib/parts.js";
 import { ask, get, list, maybe, part } from "../lib/server.js";
-import { change, changeRights, dialogButton, go, mark, note, optional } from "../common.js";
+import { change, changeRights, dialogButton, go, isSelf, mark, note, optional } from "../common.js";
 import { logLines, newestLines, readLine } from "../log-lines.js";
 import { createResetLink } from "./invitations.js";
 
@@ -51,28 +51,22 @@ function usageTable(usage) {
 
 const actions = (ctx, jid, at, isSuspended) => row(
 	isSuspended ? button(t("resume"), () => change(ctx, "DELETE", at + "/suspension"), "main")
-		: dialogButton(t("suspend"), { text: t("suspend_help"), fields: [["reason", t("reason"), optional]], kind: "danger",
-			action: (v) => change(ctx, "PUT", at + "/suspension", v) }),
+		: !isSelf(ctx, jid) && dialogButton(t("suspend"), { text: t("suspend_help"), kind: "danger",
+			fields: [["reason", t("suspend_reason"), optional]], action: (v) => change(ctx, "PUT", at + "/suspension", v) }),
 	dialogButton(t("set_password"), { text: jid, fields: [newPassword()],
 		action: (v) => changeRights(ctx, "PUT", at + "/password", v) }),
 	dialogButton(t("end_logins"), { text: t("end_logins_help"), kind: "danger",
 		action: () => change(ctx, "POST", at + "/logout") }),
 	ctx.me.plugins.has("invite") && button(t("reset_link"), () => createResetLink(jid)),
-	dialogButton(t("remove_account"), { text: t("remove_help", { name: jid }), fields: [confirmation(jid)], kind: "danger",
-		action: async () => {
+	!isSelf(ctx, jid) && dialogButton(t("remove_account"), { text: t("remove_help", { name: jid }),
+		fields: [confirmation(jid)], kind: "danger", action: async () => {
 			await ask("DELETE", at);
 			go("people");
 		} }, "danger"));
 
-function traceButton(jid) {
-	let isOn = false;
-	const trace = button(t("trace_on"), async () => {
-		await ask("POST", "/trace", isOn ? { off: true } : { jid });
-		isOn = !isOn;
-		trace.textContent = t(isOn ? "trace_off" : "trace_on");
-	});
-	return trace;
-}
+// The server does not tell whom it traces, so both buttons are always there.
+const traceButtons = (ctx, jid) => row([["trace_on", { jid }], ["trace_off", { off: true }]].map(([name, args]) =>
+	button(t(name), () => change(ctx, "POST", "/trace", args))));
 
 export async function drawAccount(ctx, typed) {
 	const at = "/accounts/" + part(typed), account = await maybe(get(at)), jid = account?.jid ?? typed;
@@ -98,9 +92,9 @@ export async function drawAccount(ctx, typed) {
 			submit: t("add"), action: (v) => change(ctx, "POST", "/accounts", { jid, ...v }) })),
 		domain?.enabled === false && isServerAdmin && !domain.static &&
 			row(button(t("enable"), () => change(ctx, "POST", `/domains/${part(host)}/enable`), "main")),
-		account && actions(ctx, jid, at, Boolean(suspension)),
+		account && actions(ctx, jid, at, Boolean(suspension)), isSelf(ctx, jid) && note(t("own_account")),
 		el("h2", {}, t("sessions")), sessions.length > 0 ? sessions.map((s) => sessionCard(ctx, s)) : note(t("not_online")),
 		usage && [el("h2", {}, t("stored")), usageTable(usage)],
 		waiting && el("p", {}, t("waiting", { n: number(waiting.messages) })),
-		isServerAdmin && [el("h2", {}, t("log_about")), row(traceButton(jid)), el("div", { class: "scroll" }, log)]];
+		isServerAdmin && [el("h2", {}, t("log_about")), traceButtons(ctx, jid), el("div", { class: "scroll" }, log)]];
 }

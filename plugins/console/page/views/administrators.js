@@ -2,7 +2,7 @@
 
 import { el, explain, row, t, table } from "../lib/parts.js";
 import { list, maybe, part } from "../lib/server.js";
-import { addressField, changeRights, dialogButton, forDomain, fullAddress, link, mark, removeButton }
+import { addressField, changeRights, dialogButton, forDomain, fullAddress, isSelf, link, mark, removeButton }
 	from "../common.js";
 import { hasSecondFactor, ownSecondFactor, removeSecondFactorButton } from "./second-factor.js";
 
@@ -27,8 +27,7 @@ const grantButton = (ctx, domain) => dialogButton(t("add_administrator"), {
 	fields: [addressField("name", t("account"), { placeholder: "alice@" + domain })],
 	action: ({ name }) => changeRights(ctx, "PUT", pathOf(fullAddress(name, domain))) }, "main");
 
-// Nobody can take his own rights away here, so one administrator is always left.
-const actions = (ctx, a) => a.jid === ctx.me.name.toLowerCase() ? mark("weak", t("you")) : [
+const actions = (ctx, a) => isSelf(ctx, a.jid) ? mark("weak", t("you")) : [
 	a.hasCode && removeSecondFactorButton(ctx, a.jid),
 	a.isGranted ? removeButton(t("remove_rights"), t("remove_rights_help", a),
 		() => changeRights(ctx, "DELETE", pathOf(a.jid))) : mark("weak", t("in_configuration"))];

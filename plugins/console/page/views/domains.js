@@ -6,6 +6,9 @@ import { addressField, change, dialogButton, hostTypes, link, mark } from "../co
 
 function actions(ctx, { domain, enabled }) {
 	const path = "/domains/" + part(domain);
+
+	if (ctx.me.name.toLowerCase().endsWith("@" + domain))
+		return mark("weak", t("own_domain"));
 	return [enabled ? dialogButton(t("disable"), { text: t("disable_help", { domain }), kind: "danger",
 		action: () => change(ctx, "POST", path + "/disable") }, "small")
 		: button(t("enable"), () => change(ctx, "POST", path + "/enable"), "small"),

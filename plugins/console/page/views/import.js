@@ -1,12 +1,14 @@
 // Creates accounts from a CSV file, after a preview of what becomes of each line.
 
 import { el, explain, field, form, number, pagedTable, t } from "../lib/parts.js";
-import { Problem, ask } from "../lib/server.js";
+import { Problem, ask, get, list } from "../lib/server.js";
 import { PAGE, forDomain, mark, note } from "../common.js";
+import { leftOutNotices } from "./groups.js";
 
 export const forDomains = true;
 
 const FILE_MAX_KB = 512;                       // as for the command
+const POLL_MS = 1000;
 
 // Any encoding but UTF-8 is refused, since a guess would change passwords.
 async function readText(file) {
@@ -39,6 +41,36 @@ async function report(title, answer, next) {
 			next: at + PAGE < lines.length && at + PAGE }), t("no_accounts")));
 }
 
+// Gives the result of run(). The command tells nothing before its end, so this counts the domain's accounts.
+async function withProgress(place, path, total, run) {
+	const count = () => get(path + "/accounts/count").then((answer) => answer.count, () => NaN);
+	const bar = el("progress", { max: total }), text = el("span", {}, t("csv_creating"));
+	const label = el("label", {}, text, bar), before = await count();
+
+	async function update() {
+		const made = Math.min(await count() - before, total);
+
+		if (made >= 0) {
+			bar.value = made;
+			text.textContent = t("csv_progress", { made: number(made), total: number(total) });
+		}
+		if (label.isConnected)
+			setTimeout(update, POLL_MS);
+	}
+	place.after(label);
+	setTimeout(update, POLL_MS);
+	return run().finally(() => label.remove());
+}
+
+// Health would show older findings for a minute.
+async function leftOut({ me }, domain, path) {
+	const notices = leftOutNotices(domain, await list(path + "/groups"));
+
+	if (notices.length > 0 && me.domain === null)
+		await ask("POST", "/check", { local: true });
+	return notices;
+}
+
 export const draw = (ctx) => forDomain(ctx, t("page_import"), async (domain, path) => {
 	const place = el("div", { class: "import" });
 	const send = (args) => ask("POST", path + "/accounts/import", args);
@@ -48,19 +80,32 @@ export const draw = (ctx) => forDomain(ctx, t("page_import"), async (domain, pat
 		place.replaceChildren(content);
 		content.focus();
 	}
-	async function preview(file) {
-		const table = await readText(file);
-		const create = async () =>
-			show(await report(t("result"), await send({ table }), note(t("csv_delete"))));
+	async function preview(file, table) {
+		const planned = await send({ table, "dry-run": true });
+		const start = form({ submit: t("csv_create"), action: () => create().catch(previewAgain) });
 
-		return report(t("csv_preview", file), await send({ table, "dry-run": true }),
-			form({ submit: t("csv_create"), action: create }));
+		async function create() {
+			const made = await withProgress(start, path, planned.items.filter(isGood).length, () => send({ table }));
+
+			show(await report(t("result"), made,
+				[await leftOut(ctx, domain, path).catch(() => null), note(t("csv_delete"))]));
+		}
+		// Some accounts may have been made. Drawing the whole view again would drop the file.
+		async function previewAgain(problem) {
+			const fresh = await preview(file, table).catch(() => null);
+
+			if (fresh === null)
+				throw new Problem(400, problem.code, explain(problem));
+			fresh.firstChild.after(el("p", { class: "bad", role: "alert" }, explain(problem)));
+			show(fresh);
+		}
+		return report(t("csv_preview", file), planned, start);
 	}
 	async function choose({ target }) {
 		const file = latest = target.files[0];
 
 		place.replaceChildren(note(t("csv_reading")));
-		const content = await preview(file)
+		const content = await readText(file).then((table) => preview(file, table))
 			.catch((problem) => el("p", { class: "bad", role: "alert" }, explain(problem)));
 		if (file !== latest)
 			return;

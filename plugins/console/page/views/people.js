@@ -1,6 +1,6 @@
 // The accounts of a domain, and who is logged in.
 
-import { el, explain, newPassword, pagedTable, row, t, when } from "../lib/parts.js";
+import { el, newPassword, number, pagedTable, row, t, when } from "../lib/parts.js";
 import { ask, get, list, maybe, part } from "../lib/server.js";
 import { PAGE, addressField, dialogButton, forDomain, fullAddress, go, link, mark, search } from "../common.js";
 import { drawAccount, resourceOf } from "./account.js";
@@ -17,8 +17,8 @@ async function lastLogins(path, names) {
 	return names.length === 0 ? [] : maybe(list(path + "/last/logins", { names: names.join(" ") }), []);
 }
 
-async function loadAccounts(me, path, text, after) {
-	const page = await get(path + "/accounts/search", { text, after, limit: PAGE });
+async function loadAccounts(me, path, args) {
+	const page = await get(path + "/accounts/search", { ...args, names: true, limit: PAGE });
 	const logins = me.plugins.has("last") ? await lastLogins(path, page.items.map((a) => a.jid.split("@")[0])) : [];
 	logins.sort((a, b) => b.online - a.online || (b.time ?? "").localeCompare(a.time ?? ""));
 	return { ...page, items: page.items.map((a) => ({ ...a, login: logins.find((l) => l.user === a.jid) })) };
@@ -28,12 +28,17 @@ const stateOf = (a) => [a.suspended ? mark("bad", t("suspended")) : a.login?.onl
 	: t(a.login ? "state_offline" : "active"), a.administrator && ", " + t("administrator")];
 
 // A whole address gets a link even without an account, because its page tells why it can't log in.
-const accounts = async (me, path, text) => el("div", {},
+const accounts = async (me, path, { search: text, suspended }) => el("div", {},
 	/.@./.test(text) && el("p", {}, link("people", text, t("diagnose", { name: text }))),
-	await pagedTable(t("accounts"), [[t("address"), (a) => link("people", a.jid), "wide"], [t("state"), stateOf],
+	await pagedTable(t("accounts"), [[t("address"), (a) => link("people", a.jid), "wide"],
+		[t("name"), (a) => a.name, "wide"], [t("state"), stateOf],
 		[t("last_login"), ({ login }) => login?.time ? when(login.time) : mark("weak", t("unknown"))]],
-	(after) => loadAccounts(me, path, text.split("@")[0], after), t(text ? "no_match" : "no_accounts"))
-		.catch((problem) => el("p", { role: "alert" }, explain(problem))));
+	(after) => loadAccounts(me, path, { text: text.split("@")[0], suspended: suspended && true, after }),
+	t(text ? "no_match" : suspended ? "no_suspended" : "no_accounts")));
+
+// Some credential sources can't count.
+const total = (path) => get(path + "/accounts/count").then(
+	({ count }) => el("p", {}, t("account_total", { n: number(count) })), () => null);
 
 const sessions = (domain) => pagedTable(t("online"), [
 	[t("address"), (s) => link("people", s.jid.split("/")[0]), "wide"], [t("client"), (s) => resourceOf(s.jid), "wide"],
@@ -48,5 +53,6 @@ const addButton = (domain) => dialogButton(t("add_account"), { submit: t("add"),
 	} }, "main");
 
 export const draw = (ctx) => ctx.rest[0] ? drawAccount(ctx, ctx.rest[0])
-	: forDomain(ctx, t("page_people"), (domain, path) => Promise.all([row(addButton(domain)),
-		search(t("part_of_name"), (text) => accounts(ctx.me, path, text)), sessions(domain)]));
+	: forDomain(ctx, t("page_people"), (domain, path) => Promise.all([row(addButton(domain)), total(path),
+		search(ctx, t("part_of_name"), (values) => accounts(ctx.me, path, values), ["suspended", t("only_suspended")]),
+		sessions(domain)]));

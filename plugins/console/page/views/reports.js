@@ -22,12 +22,12 @@ function blockAction(ctx, blocked, ownDomain, report) {
 export const draw = (ctx) => forDomain(ctx, t("page_reports"), async (domain, path) => {
 	const blocked = await loadBlocked(ctx);
 
-	return [note(t("reports_help")), await search(t("reported_address"), (about) => pagedTable(null, [
+	return [note(t("reports_help")), await search(ctx, t("part_of_report"), ({ search: text }) => pagedTable(null, [
 		[t("reported_address"), (r) => r.about.endsWith("@" + domain) ? link("people", r.about) : r.about, "wide"],
 		[t("reporter"), (r) => link("people", r.reporter), "wide"], [t("time"), (r) => when(r.time)],
 		[t("reason"), reasonOf],
 		[t("text"), (r) => [mark("lines", r.text), r.messages && !r.message && note(t("message_ids", r))], "wide"],
 		[t("reported_message"), (r) => mark("lines", contentOf(r.message)), "wide"],
 		["", (r) => blockAction(ctx, blocked, domain, r), "act"]],
-	(after) => get(path + "/reports", { about, after, limit: PAGE }), t("no_reports")))];
+	(after) => get(path + "/reports", { text, after, limit: PAGE }), t(text ? "no_such_report" : "no_reports")))];
 });

@@ -1,8 +1,9 @@
 // One room: its settings, members and occupants.
 
 import { button, dialog, el, form, row, t, table } from "../lib/parts.js";
-import { ask, list, part } from "../lib/server.js";
-import { addressField, change, dialogButton, go, link, optional } from "../common.js";
+import { ask, list, maybe, part } from "../lib/server.js";
+import { addressField, change, dialogButton, go, link, note, optional } from "../common.js";
+import { groupLink, groupPath } from "./groups.js";
 
 const PREFIX = "muc#roomconfig_";
 const AFFILIATIONS = ["member", "admin", "owner", "outcast"];
@@ -38,26 +39,38 @@ function otherSettings(config, save) {
 	[...config].filter(([name]) => !COMMON[name] && !IMPLIED.includes(name))));
 }
 
-function members(affiliations, set) {
+// The room's groups, each with the set of its members.
+async function loadGroups({ me }, at) {
+	const groups = me.plugins.has("groups") ? await maybe(list(at + "/groups"), []) : [];
+
+	return Promise.all(groups.map(async (g) =>
+		({ ...g, members: new Set((await maybe(list(groupPath(g.domain, g.group)), [])).map((e) => e.jid)) })));
+}
+
+function members(affiliations, groups, set) {
+	// A group gives the membership again at each login, unless the member is banned.
+	const groupsOf = (a) => a.affiliation === "outcast" ? [] : groups.filter((g) => g.members.has(a.jid));
+	const origin = (a) => groupsOf(a).map((g, k) => [k > 0 && ", ", groupLink(g.domain, g)]);
 	const affiliation = (value) => ["affiliation", t("affiliation"),
 		{ value, options: AFFILIATIONS.map((a) => [a, t("affiliation_" + a)]) }];
-	// A name alone would be taken as a domain.
-	const check = (jid) => !/[@.]/.test(jid) && t("whole_address");
+	const check = (jid, { isDomain }) => jid.includes("@") === isDomain && t(isDomain ? "only_domain" : "whole_address");
 
-	return [row(dialogButton(t("add_member"), { action: (v) => set({ ...v, jid: v.jid.trim() }),
-		fields: [addressField("jid", t("address"), { placeholder: "alice@example.org", check }), affiliation("member")] },
-	"main")),
+	return [row(dialogButton(t("add_member"), { action: (v) => set({ jid: v.jid.trim(), affiliation: v.affiliation }),
+		fields: [addressField("jid", t("address"), { placeholder: "alice@example.org", check }), affiliation("member"),
+			["isDomain", t("is_domain"), { type: "checkbox" }]] }, "main")),
 	table(t("affiliations"), [[t("address"), (a) => a.jid, "wide"],
 		[t("affiliation"), (a) => t("affiliation_" + a.affiliation)],
+		...groups.length > 0 ? [[t("through_group"), origin, "wide"]] : [],
 		["", (a) => [dialogButton(t("edit"), { text: a.jid, fields: [affiliation(a.affiliation)], submit: t("save"),
 			action: (v) => set({ jid: a.jid, ...v }) }, "small"),
-		button(t("kick"), () => set({ jid: a.jid, affiliation: "none" }), "small danger")], "act"]], affiliations)];
+		groupsOf(a).length === 0 && button(t("kick"), () => set({ jid: a.jid, affiliation: "none" }), "small danger")],
+		"act"]], affiliations), groups.length > 0 && note(t("through_group_help"))];
 }
 
 export async function drawRoom(ctx, name) {
 	const at = "/rooms/" + part(name);
-	const [settings, occupants, affiliations] = await Promise.all([list(at + "/config"), list(at + "/occupants"),
-		list(at + "/affiliations")]);
+	const [settings, occupants, affiliations, groups] = await Promise.all([list(at + "/config"), list(at + "/occupants"),
+		list(at + "/affiliations"), loadGroups(ctx, at)]);
 	const config = new Map(settings.map((f) => [f.field.replace(PREFIX, ""), f]));
 	const save = (fields) => change(ctx, "PATCH", at + "/config", { fields });
 	// The room ends at once if it is empty, so its page may be gone.
@@ -67,7 +80,7 @@ export async function drawRoom(ctx, name) {
 			go("rooms");
 		} });
 
-	return [name, members(affiliations, (args) => change(ctx, "PUT", at + "/affiliations", args)),
+	return [name, members(affiliations, groups, (args) => change(ctx, "PUT", at + "/affiliations", args)),
 		table(t("occupants"), [[t("nickname"), (o) => o.nick, "wide"],
 			[t("address"), (o) => o.jid && link("people", o.jid.split("/")[0]), "wide"], [t("role"), (o) => o.role],
 			["", (o) => button(t("kick"), () => change(ctx, "DELETE", at + "/occupants", { nick: o.nick }), "small"), "act"]],

@@ -28,7 +28,7 @@ async function setUp(ctx) {
 
 		tabLogin.useGrant(grant);
 		tell(t("done"));
-		ctx.refresh();
+		await ctx.refresh();
 	}
 	modal(t("set_up_code"), (close) => [el("p", {}, t("set_up_code_help")), svg && qrImage(svg),
 		el("pre", { class: "url" }, secret.match(/.{4}/g).join(" ")),

@@ -23,4 +23,4 @@ async function files(ctx, path, user) {
 export const draw = (ctx) => forDomain(ctx, t("page_uploads"), async (domain, path) => [
 	row(dialogButton(t("remove_by_url"), { fields: [["url", "URL", { type: "url" }]], submit: t("remove"), kind: "danger",
 		action: (v) => change(ctx, "DELETE", "/uploads", v) })),
-	await search(t("account"), (name) => files(ctx, path, name && fullAddress(name, domain)))]);
+	await search(ctx, t("account"), ({ search: name }) => files(ctx, path, name && fullAddress(name, domain)))]);

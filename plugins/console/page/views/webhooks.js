@@ -1,7 +1,7 @@
 // Secret URLs with which programs post to a room.
 
 import { row, t, table, when } from "../lib/parts.js";
-import { get, list, maybe, part } from "../lib/server.js";
+import { get, list, maybe, named, part } from "../lib/server.js";
 import { addressField, change, dialogButton, forDomain, fullAddress, note, removeButton, showLink } from "../common.js";
 
 export const forDomains = true, plugin = "webhook";
@@ -18,5 +18,5 @@ export const draw = (ctx) => forDomain(ctx, t("page_webhooks"), async (domain, p
 	table(null, [[t("name"), (w) => w.name, "wide"], [t("room"), (w) => w.room, "wide"], [t("created"), (w) => when(w.created)],
 		[t("created_by"), (w) => w.maker, "wide"],
 		["", (w) => removeButton(t("revoke"), t("revoke_help"),
-			() => change(ctx, "DELETE", `/webhooks/${part(w.room)}/${part(w.name)}`)), "act"]],
+			() => change(ctx, "DELETE", named("/webhooks/" + part(w.room), "name", w.name))), "act"]],
 	await list("/webhooks/" + part(domain)), t("no_webhooks"))]);

@@ -4,15 +4,16 @@ import { acceptProof, forgetProof } from "./ask-again.js";
 import { brand, footer, forgotPassword, loadBranding, siteName } from "./branding.js";
 import { loginForm } from "./login-form.js";
 import { menuLinks } from "./menu.js";
-import { button, clearNews, el, explain, loadTexts, recoverFocus, reporting, t, tell } from "./parts.js";
+import { button, clearNews, el, explain, keepInput, loadTexts, recoverFocus, reporting, t, tell } from "./parts.js";
 import { returnFromProvider } from "./providers.js";
 import { useLogin } from "./server.js";
 import { tabLogin } from "./tab-login.js";
 
 const header = el("header", {}), main = el("main", { id: "main", tabindex: "-1" });
 const nav = el("nav", { hidden: true });
-let page, login, me = null, links = {};
+let page, login, me = null, links = {}, shownAddress = null;
 let pending;                                   // for the first view: `resume` of server.js
+let restoreInput = null;                       // kept while an error stands in place of the view
 let generation = 0;                            // counts the views that were shown
 
 // Repeats fn while the view is shown and the tab is visible.
@@ -40,23 +41,45 @@ function drawFrame(views, current) {
 	nav.replaceChildren(...menuLinks(views, current));
 }
 
+// replaceState fires no hashchange, and adds nothing to the history.
+function remember(values) {
+	const query = String(new URLSearchParams(Object.entries(values).filter(([, value]) => value)));
+
+	history.replaceState(history.state, "", (location.hash.split("?")[0] || "#/") + (query && "?" + query));
+}
+
+const refresh = () => show(false).then(recoverFocus);
+
+// The view stays as long as the server does not answer.
+async function refreshWhenReachable(mine) {
+	const answer = await fetch("lib/icon.svg", { method: "HEAD", cache: "no-store" }).catch(() => null);
+
+	if (mine !== generation)
+		return;
+	if (answer?.ok)
+		await refresh();
+	else
+		setTimeout(refreshWhenReachable, 2000, mine);
+}
+
 async function show(isNew) {
 	if (me === null)
 		return;
-	const [wanted, ...path] = location.hash.replace(/^#?\/?/, "").split("/");
+	const [address, query] = location.hash.replace(/^#?\/?/, "").split("?"), [wanted, ...path] = address.split("/");
 	const views = page.views(me), names = Object.keys(views), name = names.includes(wanted) ? wanted : names[0];
 	const mine = ++generation;
 	const resumed = pending;
-	let title, parts;
+	let title, parts, hasFailed = false;
 
 	pending = undefined;
 	drawFrame(views, name);
 	main.setAttribute("aria-busy", "true");
 	try {
 		[title, ...parts] = await views[name].draw({ me, rest: name === wanted ? path.map(decodeURIComponent) : [],
-			resumed,
-			every: (ms, fn) => repeat(mine, ms, fn), refresh: () => show(false).then(recoverFocus) });
+			query: Object.fromEntries(new URLSearchParams(query)), remember, resumed,
+			every: (ms, fn) => repeat(mine, ms, fn), refresh });
 	} catch (problem) {
+		hasFailed = true;
 		[title, parts] = [t("failed"), [el("p", { role: "alert" }, explain(problem)),
 			button(t("again"), () => show(false))]];
 	}
@@ -64,7 +87,13 @@ async function show(isNew) {
 		return;
 	main.removeAttribute("aria-busy");
 	document.title = title + " – " + siteName();
+	restoreInput = !isNew && address === shownAddress ? restoreInput ?? keepInput(main) : null;
+	shownAddress = address;
 	main.replaceChildren(el("h1", {}, title), ...parts.flat(Infinity).filter(Boolean));
+	if (!hasFailed) {
+		restoreInput?.();
+		restoreInput = null;
+	}
 	if (isNew) {
 		main.focus();
 		scrollTo(0, 0);
@@ -88,7 +117,7 @@ function showFailure(problem) {
 export function showLogin(message, kind = "bad") {
 	login.forget();
 	forgetProof();
-	me = null;
+	me = shownAddress = null;
 	generation++;
 	header.replaceChildren(brand("/"));
 	nav.hidden = true;
@@ -128,6 +157,7 @@ async function acceptProvider() {
 // identify(name)   asks the server about the user, and gives `me`: {name, ...}. Throws to refuse the login.
 // views(me)        {NAME: {draw, group}}; the first is the default. draw({me, rest, every, refresh}) gives a title and
 //                  elements. rest has the further segments of the address; every(ms, fn) repeats an async function.
+//                  remember(values) puts values into the address, and a later draw gets them as `query`.
 export async function start(description) {
 	page = description;
 	await loadTexts(page.languages);
@@ -139,6 +169,7 @@ export async function start(description) {
 	} }, t("skip")), header, el("div", { class: "frame" }, nav, main), footer, el("div", { id: "news", role: "status" }));
 	addEventListener("hashchange", () => show(true));
 	addEventListener("click", ({ target }) => target.closest("a[href^='#/']") && clearNews());
+	addEventListener("outdated", () => refreshWhenReachable(generation));
 	addEventListener("unauthorized", () => me !== null && showLogin(t("login_ended")));
 
 	login = page.login ?? tabLogin;

@@ -29,8 +29,8 @@ export function loginForm(login, enter, message, kind) {
 			if (problem.code === "code-needed")
 				digits.hidden = false;
 			else
-				error.textContent = problem.status === 401 && form.elements.code.value
-					? t("wrong_code") : explain(problem);
+				error.textContent = problem.status === 401 && problem.code !== "suspended" &&
+					form.elements.code.value ? t("wrong_code") : explain(problem);
 			form.elements[digits.hidden ? "password" : "code"].focus();
 			form.dispatchEvent(
 				new CustomEvent("loginfailed", { bubbles: true, detail: problem }));

@@ -61,7 +61,7 @@ export function duration(seconds) {
 // Says something for a while, to screen readers as well.
 let silence;
 export function tell(text) {
-	document.getElementById("news").replaceChildren(el("p", {}, text));
+	document.getElementById("news")?.replaceChildren(el("p", {}, text));
 	clearTimeout(silence);
 	silence = setTimeout(clearNews, 8000);
 }
@@ -75,9 +75,19 @@ export function recoverFocus() {
 }
 
 export function explain(problem) {
-	return problem.status === 0 ? t("away") : problem.status === 401 ? t("wrong_password")
+	if (problem.code === "suspended")
+		return problem.message ? t("suspended_for", { reason: problem.message }) : t("provider_suspended");
+	return problem.status === 0 ? t(problem.isChange ? "unanswered" : "away")
+		: problem.status === 401 ? t("wrong_password")
 		: problem.status === undefined ? String(problem)
 		: problem.message || t(problem.status === 503 ? "later" : "failed");
+}
+
+// A change that has failed may have been made, in part or by somebody else. So frame.js draws the view again.
+function report(problem, show) {
+	show(explain(problem));
+	if (problem.isChange)
+		dispatchEvent(new Event("outdated"));
 }
 
 // Runs fn, and shows its error if it throws.
@@ -85,7 +95,7 @@ export async function reporting(fn) {
 	try {
 		await fn();
 	} catch (problem) {
-		tell(explain(problem));
+		report(problem, tell);
 	}
 }
 
@@ -93,6 +103,9 @@ export async function reporting(fn) {
 export function button(text, act, kind = "") {
 	return el("button", { type: "button", class: kind, click: async (event) => {
 		const b = event.currentTarget;
+		// The second click of a double click can hit another row's button, once the first row is gone.
+		if (event.detail > 1)
+			return;
 		b.disabled = true;
 		await reporting(act);
 		b.disabled = false;
@@ -155,8 +168,8 @@ export const newPassword = (label = t("password")) => ["password", label, { type
 export const confirmation = (name) => ["confirmation", t("type_again"), { autocapitalize: "none",
 	check: (value) => value.trim() !== name && t("other_name", { name }) }];
 
-// fields: [[name, label, attributes], ...], required by default; the attribute check(value) may return an error.
-// If action(values) throws, the form shows the error and keeps its input.
+// fields: [[name, label, attributes], ...], required by default; the attribute check(value, values) may return an
+// error. If action(values) throws, the form shows the error and keeps its input.
 export function form({ fields = [], submit, kind = "main", action }, ...buttons) {
 	const error = el("p", { class: "bad", role: "alert" }), send = el("button", { class: kind }, submit);
 	const inputs = fields.filter(Boolean).map(([name, text, { check, ...attributes } = {}]) => {
@@ -167,18 +180,47 @@ export function form({ fields = [], submit, kind = "main", action }, ...buttons)
 		: input.multiple ? Array.from(input.selectedOptions, (o) => o.value) : input.value;
 
 	return el("form", { class: "stack", submit: async (event) => {
+		const values = Object.fromEntries(inputs.map(({ name, input }) => [name, valueOf(input)]));
+
 		event.preventDefault();
-		error.textContent = inputs.map(({ check, input }) => check?.(input.value)).find(Boolean) ?? "";
+		if (send.disabled)
+			return;
+		error.textContent = inputs.map(({ check, input }) => check?.(input.value, values)).find(Boolean) ?? "";
 		if (error.textContent)
 			return;
+		clearNews();
 		send.disabled = true;
 		try {
-			await action(Object.fromEntries(inputs.map(({ name, input }) => [name, valueOf(input)])));
+			await action(values);
 		} catch (problem) {
-			error.textContent = explain(problem);
+			// Its dialog may have been closed meanwhile.
+			report(problem, error.isConnected ? (text) => error.textContent = text : tell);
 		}
 		send.disabled = false;
 	} }, inputs.map((i) => i.label), error, row(send, buttons));
+}
+
+// Notes the unsaved input and the errors of the forms in place. Gives a function that puts them into the same forms
+// after place has been drawn again. A form that is being sent gets the server's values instead.
+export function keepInput(place) {
+	const forms = () => [...place.querySelectorAll("form.stack")];
+	const keyOf = (f) => Array.from(f.elements, (e) => e.name).join();
+	const isEdited = (e) => e.type === "checkbox" ? e.checked !== e.defaultChecked
+		: e.options ? [...e.options].some((o) => o.selected !== o.defaultSelected) : e.value !== e.defaultValue;
+	const kept = forms().filter((f) => !f.querySelector("button:disabled")), focused = document.activeElement;
+
+	return () => forms().forEach((fresh) => {
+		const old = kept.find((f) => keyOf(f) === keyOf(fresh));
+
+		[...old?.elements ?? []].forEach((e, k) => {
+			if (e.name && isEdited(e))
+				Object.assign(fresh.elements[k], { value: e.value, checked: e.checked });
+			if (e === focused)
+				fresh.elements[k].focus({ preventScroll: true });
+		});
+		if (old)
+			fresh.querySelector("[role=alert]").textContent = old.querySelector("[role=alert]").textContent;
+	});
 }
 
 // A modal dialog. content(close) gives its elements.

@@ -15,6 +15,9 @@ export const bySession = ({ name, session }) => "Session " + encode(name, sessio
 // An administrator's code, which counts once; then the grant that the server has given for it.
 export const secondFactor = { code: null };
 
+// The id of the limited session that was used last, as `http logins` has it.
+export const thisLogin = { id: null };
+
 // args: in the query of GET and DELETE, otherwise in the body. Gives what the server says, or null.
 export async function request(method, path, authorization, args = {}, raw = false) {
 	const url = new URL(path, location.href);
@@ -39,11 +42,12 @@ export async function request(method, path, authorization, args = {}, raw = fals
 		throw new Problem(0, "away", null);
 	}
 	secondFactor.code = answer.headers.get("Meerkat-Grant") || secondFactor.code;
+	thisLogin.id = answer.headers.get("Meerkat-Login") ?? thisLogin.id;
 	if (answer.headers.get("Meerkat-Code") === "needed")
 		throw new Problem(answer.status, "code-needed", null);
 	const said = answer.headers.get("Content-Type")?.includes("json") && text ? JSON.parse(text) : null;
 	if (!answer.ok)
-		throw new Problem(answer.status, said?.code, said?.detail ||
+		throw new Problem(answer.status, said?.code, said?.detail ??
 			(answer.status === 503 && said ? "" : said?.title ?? text));
 	return raw ? text : said;
 }

@@ -1,9 +1,10 @@
 // Requests to the API of http-api, and the login that they carry.
 
 import { withCode, withProof } from "./ask-again.js";
-import { byPassword, request } from "./request.js";
+import { t } from "./parts.js";
+import { Problem, byPassword, request } from "./request.js";
 
-export { Problem } from "./request.js";
+export { Problem };
 
 let login;
 
@@ -20,7 +21,15 @@ export function useLogin(pageLogin) {
 // resume  the view's draw() gets it as `resumed` after a confirmation at the provider. The chat can forge
 //         it, so it must not lead to a loss of data, or give anybody access.
 // afterLogin  a password that was typed into this page's login form in the last minutes is enough
-export async function ask(method, path, args = {}, { again, as, raw, ...asking } = {}) {
+export const ask = (method, path, args = {}, options = {}) => authorized(method, path, args, options).catch((problem) => {
+	problem.isChange = method !== "GET" && !args["dry-run"] && problem.code !== "cancelled";
+	throw problem;
+});
+
+async function authorized(method, path, args, { again, as, raw, ...asking }) {
+	// The browser would send the request to the path above.
+	if (/\/\.\.?(\/|$)/.test(path))
+		throw new Problem(400, "invalid", t("only_dots"));
 	const send = (authorization) => request(method, "/api/v1" + path, authorization, args, raw);
 	const authorization = login.authorization();
 
@@ -54,6 +63,10 @@ export async function list(path, args) {
 
 // A part of a path.
 export const part = encodeURIComponent;
+
+// A path with a name that may be "." or "..". key is the name of its argument.
+export const named = (before, key, name, after = "") =>
+	/^\.\.?$/.test(name) ? `${before}/-${after}?${key}=${name}` : `${before}/${part(name)}${after}`;
 
 // The answer, or otherwise if there is no such thing or it is not for whoever has logged in.
 export async function maybe(promise, otherwise = null) {
