@@ -67,7 +67,8 @@ static void take_result(struct mk_http_req *r, const struct http_who *w)
 	if (w->grant != NULL)
 		http_functions.set(r, "Meerkat-Grant", w->grant);
 	if (w->login != 0)
-		http_functions.set(r, "Meerkat-Login", mk_arena_printf(r->arena, "%lld", (long long)w->login));
+		http_functions.set(r, "Meerkat-Login",
+			mk_arena_printf(r->arena, "%lld", (long long)w->login));
 	r->suspension = w->suspension;
 	if (!r->is_bearer)
 		return;

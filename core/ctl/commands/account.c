@@ -527,7 +527,8 @@ static void add_match(struct account_search *s, const struct mk_profile *p)
 /* For at most MK_PROFILES_BATCH users. */
 static int search_among(struct account_search *s, struct mk_store *st, const struct mk_str *users, int n)
 {
-	const bool has_names = mk_cmd_flag(s->cmd, "names"), only_suspended = mk_cmd_flag(s->cmd, "suspended");
+	const bool has_names = mk_cmd_flag(s->cmd, "names");
+	const bool only_suspended = mk_cmd_flag(s->cmd, "suspended");
 	const struct mk_str domain = mk_jid_domain(mk_cmd_arg_jid(s->cmd, "domain"));
 	struct mk_jid *jids[MK_PROFILES_BATCH];
 	struct mk_profile people[MK_PROFILES_BATCH];
