@@ -19,8 +19,8 @@ struct sender {
 bool sender_find(struct mk_inst *i, const struct mk_jid *user, const char *service, const char *node,
 	const struct mk_elem *options, struct sender *out);
 bool sender_of(struct mk_inst *i, const struct mk_jid *user, const struct device *d, struct sender *out);
-/* Workers and jobs. False: a sender takes d and can't use it. *text_out, in a, is that sender's text; NULL if
- * none takes it. */
+/* Workers and jobs. False: a sender takes d and can't use it, or its service can't be one. *text_out, in a,
+ * is that sender's text or the reason; else NULL. */
 bool sender_check(struct mk_inst *i, const struct mk_jid *user, const struct device *d, struct mk_arena *a,
 	const char **text_out);
 /*

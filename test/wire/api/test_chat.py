@@ -133,6 +133,8 @@ def test_other_bad_requests(s, two):
             ("PUT", chat + "/messages/x/reactions", {"reactions": list("abcdefghijklmnopqrstu")}, 413),
             ("PUT", "/blocks/" + bob.jid, {"text": "why"}, 400),
             ("POST", "/push", {"service": "push.test", "node": "n", "options": {"a": 1}}, 400),
+            ("POST", "/push", {"service": "fcm", "node": "n", "options": {"device_id": "1"}}, 400),
+            ("POST", "/push", {"service": s.domain, "node": "n", "options": {"device_id": "1"}}, 400),
             ("POST", "/chats/%s/messages" % s.domain, {"text": "a"}, 400),
             ("GET", "/chats/hall@conference.%s/messages" % s.domain, None, 400)]:
         assert alice(method, path, body)[0] == status, (method, path, body)
