@@ -4,6 +4,7 @@
  * Messages are those of MongooseIM's pusher. Requests are signed (AWS Signature Version 4).
  */
 #include <meerkat/buf.h>
+#include <meerkat/secret.h>
 #include <meerkat/svc/events.h>
 
 #include "../lib/http-client/events.h"
@@ -152,7 +153,7 @@ static void request(const void *data, struct mk_arena *a, const struct mk_event 
 	q->ca_file = c->trusted;
 	q->aws_sigv4 = mk_arena_printf(a, "aws:amz:%s:sns", c->region);
 	q->aws_key_id = c->key;
-	q->aws_secret = c->secret;
+	q->aws_secret = mk_secret(c->secret);
 	mk_json_free(&o);
 }
 
@@ -169,14 +170,18 @@ static const char *text_behind(struct mk_arena *a, struct mk_str body, const cha
 	return mk_arena_strndup(a, at, n < 300 ? n : 300);
 }
 
-static enum mk_event_state classify(struct mk_arena *a, const struct mk_http_client_response *res,
-	const char **reason)
+static enum mk_event_state classify(const void *data, struct mk_arena *a,
+	const struct mk_http_client_response *res, const char **reason)
 {
 	const char *code = text_behind(a, res->body, "<Code>");
 	const char *text = text_behind(a, res->body, "<Message>");
 
 	if (*code != '\0')
 		*reason = mk_arena_printf(a, "%s: %s%s%s", *reason, code, *text != '\0' ? ": " : "", text);
+	if (strcmp(code, "SignatureDoesNotMatch") == 0) {
+		mk_secret_reread(((const struct settings *)data)->secret);
+		return MK_EVENT_FAILED;
+	}
 	/* Throttled, Throttling, KMSThrottling; and InternalError. */
 	if (strstr(code, "Throttl") != NULL || res->status >= 500)
 		return MK_EVENT_FAILED;

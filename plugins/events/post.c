@@ -97,8 +97,8 @@ static void request(const void *data, struct mk_arena *a, const struct mk_event 
 	q->headers = header;
 }
 
-static enum mk_event_state classify(struct mk_arena *, const struct mk_http_client_response *res,
-	const char **)
+static enum mk_event_state classify(const void *, struct mk_arena *,
+	const struct mk_http_client_response *res, const char **)
 {
 	/* 400 is also a common answer to a wrong signature, timestamp or host name. */
 	if (res->status == 400)

@@ -7,6 +7,7 @@
 #include "s3.h"
 
 #include <meerkat/check.h>
+#include <meerkat/secret.h>
 #include <meerkat/svc/http-client.h>
 #include <meerkat/url.h>
 
@@ -107,14 +108,17 @@ static const struct mk_http_client_response *send_request(struct mk_inst *i, str
 	q.ca_file = c->ca_file;
 	q.aws_sigv4 = mk_arena_printf(a, "aws:amz:%s:s3", c->region);
 	q.aws_key_id = c->key;
-	q.aws_secret = c->secret;
 	if (q.max_response_bytes < ERROR_MAX)
 		q.max_response_bytes = ERROR_MAX;
 	do {
+		q.aws_secret = mk_secret(c->secret);
 		res = mk_http_client_call(i, &q, a);
 		mk_metric_add(i, REQUESTS, res->attempts);
 		code = code_of(a, &q, res);
-	} while (is_temporary(res->status, code) && repeated++ < RETRIES);
+		if (mk_streq(code, "SignatureDoesNotMatch"))
+			mk_secret_reread(c->secret);
+	} while ((is_temporary(res->status, code) || (res->status == 403 && q.aws_secret != mk_secret(c->secret))) &&
+		repeated++ < RETRIES);
 	return res;
 }
 

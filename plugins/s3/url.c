@@ -8,6 +8,7 @@
 #include <meerkat/auth.h>
 #include <meerkat/buf.h>
 #include <meerkat/escape.h>
+#include <meerkat/secret.h>
 #include <stdlib.h>
 
 #include "../lib/text/encode.h"
@@ -82,7 +83,7 @@ static const char *signature(struct mk_arena *a, const struct s3_conf *c, const 
 	const char *request)
 {
 	const char *steps[] = { c->region, "s3", "aws4_request", NULL };
-	char *secret = mk_arena_printf(a, "AWS4%s", c->secret);
+	char *secret = mk_arena_printf(a, "AWS4%s", mk_secret(c->secret));
 	uint8_t key[DIGEST], digest[64];
 
 	mk_hash_digest(MK_SHA256, request, strlen(request), digest);

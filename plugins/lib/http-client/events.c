@@ -57,7 +57,7 @@ static void done(void *data, void *tag, const struct mk_http_client_response *re
 		e->state = MK_EVENT_FAILED;
 	} else {
 		reason = mk_arena_printf(r->arena, "the answer is %d", res->status);
-		e->state = r->how->classify(r->arena, res, &reason);
+		e->state = r->how->classify(r->how->data, r->arena, res, &reason);
 	}
 	if (e->state == MK_EVENT_REFUSED)
 		mk_event_refuse(r->inst, e, reason);

@@ -13,8 +13,8 @@ struct http_events {
 		struct mk_http_client_request *q);
 	/* For a status other than 2xx: MK_EVENT_REFUSED, _DECLINED or _FAILED. *reason names the status, and
 	 * may be replaced by a text in a that says more. */
-	enum mk_event_state (*classify)(struct mk_arena *a, const struct mk_http_client_response *res,
-		const char **reason);
+	enum mk_event_state (*classify)(const void *data, struct mk_arena *a,
+		const struct mk_http_client_response *res, const char **reason);
 	const void *data;
 };
 /* MK_EVENT_FAILED for a status that is about the whole service, else MK_EVENT_DECLINED. */

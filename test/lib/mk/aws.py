@@ -10,15 +10,15 @@ def _mac(key, text):
     return hmac.new(key, text.encode(), hashlib.sha256).digest()
 
 
-def is_signed(headers, body, secret, path="/"):
+def is_signed(headers, body, secret, path="/", method="POST"):
     found = re.fullmatch(r"AWS4-HMAC-SHA256 Credential=[^/]+/(.+), *SignedHeaders=(.+), *Signature=(\w+)",
                          headers.get("Authorization", ""))
     if not found:
         return False
     scope, names, signature = found.groups()
-    request = "\n".join(["POST", path, ""] + [
+    request = "\n".join([method, path, ""] + [
         "%s:%s" % (n, headers[n].strip()) for n in names.split(";")] + [
-        "", names, hashlib.sha256(body).hexdigest()])
+        "", names, headers.get("x-amz-content-sha256") or hashlib.sha256(body).hexdigest()])
     return _matches(request, headers["X-Amz-Date"], scope, secret, signature)
 
 

@@ -280,6 +280,22 @@ def test_sns_gets_signed_requests_and_what_it_refuses_is_given_up(start, connect
     assert len(topic.got) == 1         # the topic of presence is not set
 
 
+def test_sns_gets_a_new_secret_from_the_same_file(start, connect, topic, tmp_path):
+    file = tmp_path / "secret"
+    file.write_text("outdated")
+    s = start("events-sns", region="eu-west-1", account="123456789012", key="an-id",
+              secret={"file": str(file)}, chat="chats", url="http://127.0.0.1:%d/" % topic.server_port)
+    file.write_text("renewed")
+    alice, bob = connect(s.account(), server=s), s.account()
+    say(alice, bob.jid, "while the old one is valid")
+    assert is_signed(*topic.wait(len)[0], "outdated")
+    topic.answer(403, "<Error><Code>SignatureDoesNotMatch</Code></Error>")
+    say(alice, bob.jid, "after it was revoked")
+    s.wait_log("its file has a new secret")
+    topic.answer(200)
+    assert is_signed(*topic.wait(lambda got: len(got) > 1)[1], "renewed")
+
+
 @pytest.mark.parametrize("region, partition", [("cn-north-1", "aws-cn"), ("us-gov-west-1", "aws-us-gov")])
 def test_sns_partitions_fifo_topics_and_reasons(start, connect, topic, region, partition):
     s = start("events-sns", region=region, account="123456789012", key="an-id", secret="a secret",

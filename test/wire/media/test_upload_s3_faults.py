@@ -158,6 +158,30 @@ def test_the_session_token_is_signed_and_renewed_by_a_reload(s, alice):
     assert all("x-amz-security-token" in h["Authorization"] for _, h in s.store.requests)
 
 
+def test_a_refusal_has_the_file_of_the_secret_read_again(s, alice, tmp_path):
+    file, settings = tmp_path / "secret", s.config["host_types"]["people"]["plugins"]["s3"]
+
+    def reload(secret):
+        settings["secret"] = secret
+        s.write_config()
+        s.ctl("reload")
+
+    file.write_text("outdated")
+    reload({"file": str(file)})
+    try:
+        file.write_text("renewed")
+        s.store.faults = {"put": [(403, "SignatureDoesNotMatch")], "get": [(403, "AccessDenied")]}
+        from_ = upload(s, alice, b"12345")
+        s.wait_log("its file has a new secret")
+        assert get(s, from_).status == 503
+        assert operations(s) == ["put", "put", "get"]
+        (path,) = s.store.objects
+        assert aws.is_signed(s.store.requests[0][1], None, "outdated", path, "PUT")
+        assert aws.is_signed(s.store.requests[1][1], None, "renewed", path, "PUT")
+    finally:
+        reload("s")
+
+
 def test_an_object_that_the_store_has_lost(s, alice):
     from_ = upload(s, alice, b"12345")
     s.store.objects.clear()
