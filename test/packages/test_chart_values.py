@@ -55,6 +55,19 @@ def test_the_usual_values_reach_their_places():
     assert service.items() <= objects["Service", "chat"]["spec"].items()
 
 
+def test_all_pods_get_labels_and_annotations_as_text_and_pull_secrets_in_either_form():
+    objects = render(**OPTIONS, podLabels={"team": True}, podAnnotations={"port": 5280, "id": 20270109},
+                     nodeSelector={"fast": True}, image={"pullSecrets": ["one", {"name": "two"}]},
+                     service={"annotations": {"internal": True}})
+    job = objects["CronJob", "chat-backup"]["spec"]["jobTemplate"]["spec"]["template"]
+    for pod in pod_of(objects), job, objects["Pod", "chat-test"]:
+        assert pod["metadata"]["labels"]["team"] == "true"
+        assert {"port": "5280", "id": "20270109"}.items() <= pod["metadata"]["annotations"].items()
+        assert pod["spec"]["nodeSelector"] == {"fast": "true"}
+        assert pod["spec"]["imagePullSecrets"] == [{"name": "one"}, {"name": "two"}]
+    assert objects["Service", "chat"]["metadata"]["annotations"] == {"internal": "true"}
+
+
 @pytest.mark.parametrize("name, tag, image", [
     ("r.test/m", "", "r.test/m"), ("r.test:5000/m", "1.2", "r.test:5000/m:1.2"),
     ("m", 20270109, "m:20270109"), ("r.test/m:1", "2", "r.test/m:1"), ("m@sha256:ab", "2", "m@sha256:ab")])

@@ -15,6 +15,21 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" | 
 {{ include "meerkat.releaseLabels" . }}
 {{- end }}
 
+{{/* A map in JSON, with its numbers and truth values as the text that Kubernetes requires. */}}
+{{- define "meerkat.texts" -}}
+{{- $texts := dict }}
+{{- range $key, $value := . }}
+{{- $_ := set $texts $key (kindIs "string" $value | ternary $value (toJson $value)) }}
+{{- end }}
+{{- toJson $texts }}
+{{- end }}
+
+{{/* Takes the chart's context, and the pod's own labels and annotations. */}}
+{{- define "meerkat.podMetadata" -}}
+labels: {{ include "meerkat.texts" (merge (fromYaml .labels) (.chart.Values.podLabels | default dict)) }}
+annotations: {{ include "meerkat.texts" (merge (.annotations | default dict) (.chart.Values.podAnnotations | default dict)) }}
+{{- end }}
+
 {{/* For pods that are no nodes, and so must not match the selector. */}}
 {{- define "meerkat.toolLabels" -}}
 app.kubernetes.io/name: meerkat-tools
@@ -35,11 +50,11 @@ priorityClassName: {{ quote . }}
 {{- with .Values.image.pullSecrets }}
 imagePullSecrets:
   {{- range . }}
-  - name: {{ quote . }}
+  - {{ kindIs "map" . | ternary . (dict "name" (toString .)) | toJson }}
   {{- end }}
 {{- end }}
 {{- with .Values.nodeSelector }}
-nodeSelector: {{ toJson . }}
+nodeSelector: {{ include "meerkat.texts" . }}
 {{- end }}
 {{- with .Values.tolerations }}
 tolerations: {{ toJson . }}

@@ -5,9 +5,8 @@ metadata:
   name: {{ .Release.Name }}
   labels:
     {{- include "meerkat.labels" . | nindent 4 }}
-  annotations:
-    {{- $tls := dict "nginx.ingress.kubernetes.io/backend-protocol" "HTTPS" }}
-    {{- merge (dict) (.Values.ingress.annotations | default dict) $tls | toYaml | nindent 4 }}
+  {{- $tls := dict "nginx.ingress.kubernetes.io/backend-protocol" "HTTPS" }}
+  annotations: {{ include "meerkat.texts" (merge (dict) (.Values.ingress.annotations | default dict) $tls) }}
 spec:
   {{- with .Values.ingress.className }}
   ingressClassName: {{ quote . }}

@@ -32,8 +32,7 @@ spec:
       activeDeadlineSeconds: 43200      # a job that can't be placed must not hold up the next ones
       template:
         metadata:
-          labels:
-            {{- include "meerkat.toolLabels" . | nindent 12 }}
+          {{- include "meerkat.podMetadata" (dict "chart" . "labels" (include "meerkat.toolLabels" .)) | nindent 10 }}
         spec:
           restartPolicy: Never
           {{- include "meerkat.pod" . | nindent 10 }}

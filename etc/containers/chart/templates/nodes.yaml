@@ -28,14 +28,9 @@ spec:
       {{- include "meerkat.selector" . | nindent 6 }}
   template:
     metadata:
-      labels:
-        {{- merge (include "meerkat.labels" . | fromYaml) (.Values.podLabels | default dict) | toYaml | nindent 8 }}
-      annotations:
-        # Changed settings replace the pods, one at a time.
-        checksum/settings: {{ include (print .Template.BasePath "/settings.yaml") . | sha256sum | quote }}
-        {{- with .Values.podAnnotations }}
-        {{- toYaml . | nindent 8 }}
-        {{- end }}
+      {{- /* Changed settings replace the pods, one at a time. */}}
+      {{- $checksum := dict "checksum/settings" (include (print .Template.BasePath "/settings.yaml") . | sha256sum) }}
+      {{- include "meerkat.podMetadata" (dict "chart" . "labels" (include "meerkat.labels" .) "annotations" $checksum) | nindent 6 }}
     spec:
       terminationGracePeriodSeconds: 120
       {{- include "meerkat.pod" . | nindent 6 }}

@@ -21,8 +21,7 @@ metadata:
   name: {{ .Release.Name }}
   labels:
     {{- include "meerkat.labels" . | nindent 4 }}
-  annotations:
-    {{- toYaml .Values.service.annotations | nindent 4 }}
+  annotations: {{ include "meerkat.texts" .Values.service.annotations }}
 spec:
   type: {{ .Values.service.type }}
   {{- if ne .Values.service.type "ClusterIP" }}

@@ -3,11 +3,8 @@ apiVersion: v1
 kind: Pod
 metadata:
   name: {{ .Release.Name }}-test
-  labels:
-    {{- include "meerkat.toolLabels" . | nindent 4 }}
-  annotations:
-    helm.sh/hook: test
-    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+  {{- $hook := dict "helm.sh/hook" "test" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
+  {{- include "meerkat.podMetadata" (dict "chart" . "labels" (include "meerkat.toolLabels" .) "annotations" $hook) | nindent 2 }}
 spec:
   restartPolicy: Never
   {{- include "meerkat.pod" . | nindent 2 }}
