@@ -361,7 +361,8 @@ WAYS = {
 
 # What looks like a way in to the test of the descriptors, and why it has no row.
 NO_ROW = {
-    "its text is no message": ("account search", "chat block", "chat report", "chat search"),
+    "its text is no message": ("account search", "blocking reports", "chat block", "chat report",
+                               "chat search"),
     "it replaces one stored text, which each user gets once": ("announce motd-set", "register welcome-set"),
     "it runs the commands, which have rows": ("http-api",),
     "it sends only notices of changes, whose flood is in test_admission.py": ("muc-light",),
