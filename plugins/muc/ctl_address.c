@@ -18,7 +18,7 @@ static bool is_unused(const struct mk_cmd *c, struct mk_store *st, const struct 
 	return mk_domain_type(user) != NULL &&
 		(own == NULL || mk_str_eq(mk_jid_domain(own), mk_jid_domain(user))) &&
 		mk_region_address_has_owner(st, user) == 0 &&
-		mk_address_state(st, user) == MK_ADDRESS_IS_UNUSED;
+		mk_address_state(st, user) != MK_ADDRESS_IS_LOST;
 }
 
 static int check_account(struct mk_cmd *c, struct mk_store *st, const struct mk_jid *jid)
