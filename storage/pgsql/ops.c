@@ -53,15 +53,20 @@ static void array_add(struct mk_buf *b, const struct mk_value *v)
 	}
 }
 
+void params_array(struct mk_backend_conn *c, struct params *p, uint16_t type, uint32_t k,
+	const struct mk_value *const *rows, uint32_t n)
+{
+	array_begin(&c->own->column[k], type, n);
+	for (uint32_t i = 0; i < n; i++)
+		array_add(&c->own->column[k], &rows[i][k]);
+	params_bytes(p, &c->own->column[k]);
+}
+
 void params_arrays(struct mk_backend_conn *c, struct params *p, const struct mk_table *t,
 	uint32_t columns, const struct mk_value *const *rows, uint32_t n)
 {
-	for (uint32_t k = 0; k < columns; k++) {
-		array_begin(&c->own->column[k], t->columns[k].type, n);
-		for (uint32_t i = 0; i < n; i++)
-			array_add(&c->own->column[k], &rows[i][k]);
-		params_bytes(p, &c->own->column[k]);
-	}
+	for (uint32_t k = 0; k < columns; k++)
+		params_array(c, p, t->columns[k].type, k, rows, n);
 }
 
 void params_versions(struct mk_backend_conn *c, struct params *p, const struct mk_write *w, uint32_t n)
@@ -202,9 +207,14 @@ static enum mk_store_status write_once(struct mk_backend_conn *c, const struct m
 
 	if (!trip_begin(c, TRIP_WRITE, 1))
 		return trip_refused(c);
-	if (n > 1 && owners_write_suits(w, n)) {
-		*failed_out = 0;
-		return owners_write(c, w, n);
+	if (owners_write_suits(w, n)) {
+		const enum mk_store_status s = owners_write(c, w, n);
+
+		/* Only single statements tell which write has failed. */
+		if (s != MK_STORE_CONFLICT)
+			return s;
+		if (!trip_begin(c, TRIP_WRITE, 1))
+			return trip_refused(c);
 	}
 	for (uint32_t i = 0; i < n; i++) {
 		if (stmt_of(c, &w[i]) == NULL)
@@ -252,7 +262,7 @@ enum mk_store_status op_write(struct mk_backend_conn *c, const struct mk_write *
  * them is there the transaction is run again with ON CONFLICT, and all begins anew.
  */
 
-static size_t row_bytes(const struct mk_write *w, uint32_t columns)
+size_t row_bytes(const struct mk_write *w, uint32_t columns)
 {
 	size_t n = 0;
 

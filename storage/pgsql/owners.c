@@ -1,9 +1,16 @@
 /*
- * pgsql/owners.c - the same read or write for many partitions as one statement
+ * pgsql/owners.c - the same read or write for many partitions or rows as one statement
  *
  * What differs among them is sent as arrays. A statement for each would cost more than its row does.
  */
 #include "pgsql.h"
+
+#include <meerkat/hash.h>
+#include <stdlib.h>
+
+#define ARRAYS_MAX 32         /* of a read */
+#define ROWS_PER_RUN 4        /* on average, for arrays to pay */
+#define RUNS_BYTES (2u << 20) /* a connection keeps the arrays' memory */
 
 /* ---- reading ------------------------------------------------------------------------------- */
 
@@ -13,50 +20,57 @@ static bool is_same_value(const struct mk_value *a, const struct mk_value *b)
 		(a->type == MK_INT ? a->as.i == b->as.i : mk_str_eq(mk_value_str(a), mk_value_str(b)));
 }
 
-static bool are_same_values(const struct mk_value *a, const struct mk_value *b, uint32_t first, uint32_t end)
+/* A bit for each value that differs among the reads. 0: they can't be one statement. */
+static uint32_t differences(const struct mk_read *reads, uint32_t n)
 {
-	while (first < end && is_same_value(&a[first], &b[first]))
-		first++;
-	return first == end;
+	struct sql_call first, q;
+	uint32_t bits = 0;
+
+	if (reads->op == MK_READ_GET)
+		return 0;
+	call_read(&first, reads);
+	for (const struct mk_read *r = reads + 1; r < reads + n; r++) {
+		if (r->table != reads->table || first.n > ARRAYS_MAX)
+			return 0;
+		call_read(&q, r);
+		if (q.kind != first.kind || q.bits != first.bits || q.columns != first.columns ||
+			r->range->limit != reads->range->limit)
+			return 0;
+		for (uint32_t k = 0; k < q.n; k++)
+			bits |= (uint32_t)!is_same_value(&q.v[k], &first.v[k]) << k;
+	}
+	return bits;
 }
 
 bool owners_read_suits(const struct mk_read *reads, uint32_t n)
 {
-	struct sql_call first, q;
-
-	if (n < 2 || reads->op == MK_READ_GET || reads->range->search != NULL)
-		return false;
-	const uint32_t parts = sql_measure(reads->table).parts;
-
-	call_read(&first, reads);
-	for (const struct mk_read *r = reads + 1; r < reads + n; r++) {
-		if (r->table != reads->table)
-			return false;
-		call_read(&q, r);
-		if (q.kind != first.kind || q.bits != first.bits || q.columns != first.columns ||
-			!are_same_values(q.v, first.v, parts, q.n))
-			return false;
-	}
-	return true;
+	return differences(reads, n) != 0;
 }
 
-/* A generator whose first parameters are columns of the array of partitions. */
+static bool is_array(uint32_t arrays, uint32_t k)
+{
+	return (arrays >> k & 1) != 0;
+}
+
+/* A generator in which some parameters are columns of the arrays. */
 struct lateral {
 	struct sql_gen gen; /* first */
-	uint32_t parts;
+	uint32_t arrays;
 };
 
 static void lateral_param(struct sql_gen *g, const struct mk_value *)
 {
-	const bool is_partition = g->params <= ((const struct lateral *)g)->parts;
+	const uint32_t arrays = ((const struct lateral *)g)->arrays;
 
-	mk_buf_printf(&g->text, is_partition ? "_asked._%u" : "$%u", g->params);
+	mk_buf_printf(&g->text, is_array(arrays, g->params - 1) ? "_asked._%u" : "$%u", g->params);
 }
 
-static void generate_read(struct sql_gen *g, const struct mk_table *t, const struct sql_call *q)
+static void generate_read(struct sql_gen *g, const struct mk_table *t, const struct sql_call *q,
+	uint32_t arrays)
 {
-	struct lateral inner = { .gen.values = q->v, .parts = sql_measure(t).parts };
+	struct lateral inner = { .gen.values = q->v, .arrays = arrays };
 	struct sql_dialect dialect = pgsql_dialect;
+	const char *comma = "";
 
 	dialect.value = lateral_param;
 	sql_begin(&inner.gen, &dialect);
@@ -64,12 +78,16 @@ static void generate_read(struct sql_gen *g, const struct mk_table *t, const str
 	sql_begin(g, &pgsql_dialect);
 	/* The subqueries hide the arrays' length, so that the prepared plan is used. */
 	sql_add(g, "SELECT _number, _found.* FROM unnest(");
-	for (uint32_t k = 0; k < inner.parts; k++)
-		mk_buf_printf(&g->text, "%s(SELECT $%u::%s)", k != 0 ? ", " : "", k + 1,
-			dialect.array_type[t->columns[k].type]);
+	for (uint32_t k = 0; k < q->n; k++)
+		if (is_array(arrays, k)) {
+			mk_buf_printf(&g->text, "%s(SELECT $%u::%s)", comma, k + 1,
+				dialect.array_type[q->v[k].type]);
+			comma = ", ";
+		}
 	sql_add(g, ") WITH ORDINALITY AS _asked (");
-	for (uint32_t k = 0; k < inner.parts; k++)
-		mk_buf_printf(&g->text, "_%u, ", k + 1);
+	for (uint32_t k = 0; k < q->n; k++)
+		if (is_array(arrays, k))
+			mk_buf_printf(&g->text, "_%u, ", k + 1);
 	sql_add(g, "_number), LATERAL (");
 	sql_bytes(g, inner.gen.text.p, inner.gen.text.n);
 	sql_add(g, ") AS _found");
@@ -102,18 +120,27 @@ static void read_results(void *results, unsigned, struct answer *a)
 enum mk_store_status owners_read(struct mk_backend_conn *c, struct mk_read *reads, uint32_t n,
 	struct mk_arena *a)
 {
-	const struct mk_value **partitions = mk_arena_alloc(a, n * sizeof *partitions);
-	const uint32_t parts = sql_measure(reads->table).parts;
+	const struct mk_value **values = mk_alloc(n * sizeof *values);
+	const uint32_t arrays = differences(reads, n);
 	struct results all = { reading_of(reads->table, a, reads->range->limit), reads, n };
 	struct params p = { 0 };
 	struct sql_call q;
 
-	for (uint32_t k = 0; k < n; k++)
-		partitions[k] = reads[k].key;
 	call_read(&q, reads);
-	generate_read(&c->gen, reads->table, &q);
-	params_arrays(c, &p, reads->table, parts, partitions, n);
-	params_add(&p, q.v + parts, q.n - parts);
+	struct mk_value *copies = mk_alloc((size_t)n * q.n * sizeof *copies);
+
+	for (uint32_t k = 0; k < n; k++) {
+		call_read(&q, &reads[k]);
+		values[k] = memcpy(copies + (size_t)k * q.n, q.v, q.n * sizeof *copies);
+	}
+	for (uint32_t k = 0; k < q.n; k++)
+		if (is_array(arrays, k))
+			params_array(c, &p, q.v[k].type, k, values, n);
+		else
+			params_add(&p, &q.v[k], 1);
+	mk_free(copies);
+	mk_free(values);
+	generate_read(&c->gen, reads->table, &q, arrays);
 	return trip_prepared(c, &p) ? trip_end(c, END_STREAMS, read_results, &all) : trip_refused(c);
 }
 
@@ -128,19 +155,6 @@ static enum sql_stmt kind_of(const struct mk_write *w)
 	return w->expect == MK_NEW ? STMT_INSERT : STMT_UPSERT;
 }
 
-bool owners_write_suits(const struct mk_write *w, uint32_t n)
-{
-	const uint32_t parts = sql_measure(w->table).parts;
-	bool is_spread = false, is_plain = true;
-
-	for (uint32_t k = 0; k < n; k++) {
-		is_spread = is_spread || !are_same_values(w->row, w[k].row, 0, parts);
-		is_plain &= kind_of(&w[k]) == STMT_UPSERT;
-	}
-	/* A restore may put one row twice, which a single statement can't. */
-	return is_spread && !is_plain;
-}
-
 static uint32_t run_length(const struct mk_write *w, uint32_t n)
 {
 	uint32_t k = 1;
@@ -148,6 +162,48 @@ static uint32_t run_length(const struct mk_write *w, uint32_t n)
 	while (k < n && w[k].table == w->table && kind_of(&w[k]) == kind_of(w))
 		k++;
 	return k;
+}
+
+static int compare_hashes(const void *a, const void *b)
+{
+	return memcmp(a, b, sizeof(uint64_t));
+}
+
+/* One statement can't put a row twice. */
+static bool may_repeat_key(const struct mk_write *w, uint32_t n)
+{
+	const uint32_t keys = sql_measure(w->table).keys;
+	uint64_t *hashes = mk_alloc(n * sizeof *hashes);
+	uint32_t k = 1;
+
+	for (uint32_t x = 0; x < n; x++)
+		for (const struct mk_value *v = w[x].row; v < w[x].row + keys; v++)
+			hashes[x] = hashes[x] * UINT64_C(0x9e3779b97f4a7c15) +
+				(v->type == MK_INT ? (uint64_t)v->as.i : mk_hash_str(mk_value_str(v)));
+	qsort(hashes, n, sizeof *hashes, compare_hashes);
+	while (k < n && hashes[k] != hashes[k - 1])
+		k++;
+	mk_free(hashes);
+	return k < n;
+}
+
+bool owners_write_suits(const struct mk_write *w, uint32_t n)
+{
+	uint32_t runs = 0;
+	size_t bytes = 0;
+
+	if (n < 2 * ROWS_PER_RUN)
+		return false;
+	for (uint32_t k = 0, length; k < n; k += length, runs++) {
+		const struct sql_shape s = sql_measure(w[k].table);
+
+		length = run_length(w + k, n - k);
+		if (kind_of(&w[k]) == STMT_UPSERT && may_repeat_key(w + k, length))
+			return false;
+		for (uint32_t x = k; x < k + length; x++)
+			bytes += row_bytes(&w[x], w[x].op == MK_WRITE_PUT ? s.columns : s.keys);
+	}
+	return bytes <= RUNS_BYTES && runs * ROWS_PER_RUN <= n;
 }
 
 static const struct stmt *run_stmt(struct mk_backend_conn *c, const struct mk_write *w)

@@ -133,21 +133,26 @@ bool parts_missed(struct mk_backend_conn *c, enum mk_store_status s, const struc
 
 /* ---- ops.c ----------------------------------------------------------------- */
 
-/* Fills c->column[k] with n values, each row's column k, as parameters of p. */
+/* Fills c->column[k] with n values, each row's column k, as a parameter of p. */
+void params_array(struct mk_backend_conn *c, struct params *p, uint16_t type, uint32_t k,
+	const struct mk_value *const *rows, uint32_t n);
+/* The same for the first columns of t. */
 void params_arrays(struct mk_backend_conn *c, struct params *p, const struct mk_table *t,
 	uint32_t columns, const struct mk_value *const *rows, uint32_t n);
 /* After the columns of n puts, one more array: the versions that they expect, or else new ones. */
 void params_versions(struct mk_backend_conn *c, struct params *p, const struct mk_write *w, uint32_t n);
+/* What the first columns of a row take in arrays. */
+size_t row_bytes(const struct mk_write *w, uint32_t columns);
 /* Ends the transaction that a trip has left open with the status s: commits if that is OK. */
 enum mk_store_status end_judged(struct mk_backend_conn *c, enum mk_store_status s);
 
 /* ---- owners.c -------------------------------------------------------------- */
 
-/* Whether these reads differ only in their partitions. owners_read then runs them, after trip_begin. */
+/* Whether these reads differ only in their values. owners_read then runs them, after trip_begin. */
 bool owners_read_suits(const struct mk_read *reads, uint32_t n);
 enum mk_store_status owners_read(struct mk_backend_conn *c, struct mk_read *reads, uint32_t n,
 	struct mk_arena *a);
-/* The same for writes to several partitions. A conflict does not tell which of them has failed. */
+/* The same for long runs of writes of one kind. A conflict does not tell which of them has failed. */
 bool owners_write_suits(const struct mk_write *w, uint32_t n);
 enum mk_store_status owners_write(struct mk_backend_conn *c, const struct mk_write *w, uint32_t n);
 

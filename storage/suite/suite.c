@@ -1122,6 +1122,46 @@ static void test_a_batch_keeps_its_order(void **state)
 	OK(mk_batch(st, w, 0, NULL));
 }
 
+/* A backend may join such writes into one statement. */
+static void test_a_long_batch_is_like_a_short_one(void **state)
+{
+	enum { N = 20 };
+	struct mk_value rows[N][6];
+	struct mk_write w[N];
+	struct mk_row row;
+	uint32_t failed = 0;
+	uint64_t n;
+
+	(void)state;
+	for (int k = 0; k < N; k++) {
+		memcpy(rows[k], V(T(D), T("ann"), I(k), T("p"), NONE, NONE), sizeof *rows);
+		w[k] = (struct mk_write){ MK_WRITE_PUT, &numbered, rows[k], MK_NEW };
+	}
+	OK(mk_put(st, &numbered, rows[13], MK_NEW));
+	IS(mk_batch(st, w, N, &failed), CONFLICT);
+	assert_int_equal(failed, 13);
+	for (int k = 0; k < N; k++)
+		w[k].expect = MK_ANY;
+	rows[N - 1][2] = I(3);
+	rows[N - 1][3] = T("again");
+	OK(mk_batch(st, w, N, NULL));
+	OK(mk_get(st, &numbered, rows[3], &row));
+	assert_true(mk_str_eqz(mk_value_str(&row.v[3]), "again"));
+	for (int k = 0; k < N - 1; k++) {
+		OK(mk_get(st, &numbered, rows[k], &row));
+		w[k].expect = row.version + (k == 7);
+	}
+	IS(mk_batch(st, w, N - 1, &failed), CONFLICT);
+	assert_int_equal(failed, 7);
+	w[7].expect--;
+	OK(mk_batch(st, w, N - 1, NULL));
+	for (int k = 0; k < N; k++)
+		w[k].op = MK_WRITE_DELETE;
+	OK(mk_batch(st, w + 1, N - 1, NULL));
+	OK(mk_count_rows(st, &numbered, V(T(D), T("ann")), NULL, &n));
+	assert_int_equal(n, 1);
+}
+
 static void test_a_batch_stays_in_one_partition(void **state)
 {
 	uint64_t n;
@@ -2588,6 +2628,7 @@ static const struct { struct CMUnitTest test; uint32_t claims; } cases[] = {
 	CASE(test_add_that_overflows_changes_nothing, CONDITIONS),
 	CASE(test_a_batch_is_all_or_nothing, BATCH | CONDITIONS),
 	CASE(test_a_batch_keeps_its_order, BATCH | CONDITIONS),
+	CASE(test_a_long_batch_is_like_a_short_one, BATCH | CONDITIONS),
 	CASE(test_a_batch_stays_in_one_partition, BATCH),
 	CASE(test_independent_writes_are_all_made, 0),
 	CASE(test_a_refused_write_stops_no_independent_one, CONDITIONS),
