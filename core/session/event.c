@@ -8,6 +8,7 @@
  */
 #include "session/event.h"
 
+#include <meerkat/claim.h>
 #include <meerkat/form.h>
 #include "base/cluster_ops.h"
 #include "base/suspect.h"
@@ -547,7 +548,8 @@ enum mk_verdict mk_ev_job_then(struct mk_ev_stanza *ev, mk_ev_work_fn *work,
 bool mk_stanza_is_batched(const struct mk_stanza *s)
 {
 	return s->kind == MK_MESSAGE &&
-		(s->type == MK_TYPE_GROUPCHAT || (s->from != NULL && s->from->local_n == 0));
+		(s->type == MK_TYPE_GROUPCHAT || (s->from != NULL && (s->from->local_n == 0 ||
+			(mk_jid_is_bare(s->from) && mk_claim_domain(s->from).n != 0))));
 }
 
 enum mk_verdict mk_ev_job_batched(struct mk_ev_stanza *ev, mk_ev_work_fn *work, mk_ev_done_fn *done,

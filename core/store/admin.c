@@ -16,6 +16,7 @@
 #include <meerkat/table_home.h>
 #include <meerkat/update.h>
 
+#include "store/batched.h"
 #include "store/erase.h"
 #include "store/exported.h"
 #include "store/filter.h"
@@ -375,36 +376,68 @@ int mk_export_each_row(const struct mk_export *e, const struct mk_table *t, cons
 
 _Thread_local bool mk_store_erases_domain;
 
-/* The row that leads to this one, if there is one, from now on stands alone. */
-static enum mk_store_status hand_over(struct work *w, const struct mk_table_info *t,
-	const struct mk_table_link *l, const struct mk_row *row)
+/* keys[k] may lead to held[k]. CONFLICT: one of those rows has changed meanwhile. */
+static enum mk_store_status try_hand_over(struct mk_store *st, const struct mk_table_info *t,
+	const struct mk_value *const *keys, const struct mk_value *const *held, uint32_t n)
 {
-	struct mk_value key[MK_COLUMNS_MAX], led[MK_COLUMNS_MAX], whole[MK_COLUMNS_MAX];
-	enum mk_store_status s = MK_STORE_CONFLICT;
-	struct mk_row other;
+	MK_SCRATCH(st);
+	const struct mk_table_link *l = mk_table_link(t->table);
+	struct mk_row *others = mk_arena_alloc(st->arena, n * sizeof *others);
+	struct mk_write *w = mk_arena_alloc(st->arena, n * sizeof *w);
+	struct mk_later_batch *v = mk_arena_alloc(st->arena, n * sizeof *v);
+	enum mk_store_status s = mk_get_many(st, t->table, keys, n, others);
+	uint32_t m = 0;
 
-	if (!l->back(row->v, key) || (mk_store_erases_domain && mk_values_equal(key, row->v, 1)))
-		return MK_STORE_OK;
-	MK_UPDATE(t->table, mk_value_str(&key[0]), mk_value_str(&key[1]), s == MK_STORE_CONFLICT) {
-		s = mk_get(w->st, t->table, key, &other);
-		if (s == MK_STORE_NOTFOUND)
-			return MK_STORE_OK;
-		if (s != MK_STORE_OK || !l->key(other.v, led) ||
-		    !mk_values_equal(led, row->v, t->keys))
-			return s;
-		memcpy(whole, other.v, other.n * sizeof *whole);
-		l->take(whole, row->v);
-		s = mk_put(w->st, t->table, whole, other.version);
+	for (uint32_t k = 0; k < n && s == MK_STORE_OK; k++) {
+		struct mk_value led[MK_COLUMNS_MAX];
+
+		if (others[k].v == NULL || !l->key(others[k].v, led) ||
+		    !mk_values_equal(led, held[k], t->keys))
+			continue;
+		struct mk_value *whole = mk_values_copy(st->arena, others[k].v, others[k].n);
+
+		l->take(whole, held[k]);
+		w[m] = (struct mk_write){ MK_WRITE_PUT, t->table, whole, others[k].version };
+		v[m] = (struct mk_later_batch){ .w = &w[m], .n = 1 };
+		m++;
 	}
+	if (m != 0)
+		mk_batches(st, v, m);
+	for (uint32_t k = 0; k < m && s == MK_STORE_OK; k++)
+		s = v[k].status;
+	return s;
+}
+
+/* The rows that lead to these n, if there are any, from now on stand alone. */
+static enum mk_store_status hand_over(struct mk_store *st, const struct mk_table_info *t,
+	const struct mk_row *rows, uint32_t n)
+{
+	MK_SCRATCH(st);
+	const struct mk_value **keys = mk_arena_alloc(st->arena, 2 * (size_t)n * sizeof *keys);
+	const struct mk_value **held = keys + n;
+	enum mk_store_status s = MK_STORE_CONFLICT;
+	uint32_t m = 0;
+
+	for (const struct mk_row *row = rows; row < rows + n; row++) {
+		struct mk_value key[MK_COLUMNS_MAX];
+
+		if (mk_table_link(t->table)->back(row->v, key) &&
+		    !(mk_store_erases_domain && mk_values_equal(key, row->v, 1))) {
+			keys[m] = mk_values_copy(st->arena, key, t->keys);
+			held[m++] = row->v;
+		}
+	}
+	if (m == 0)
+		return MK_STORE_OK;
+	MK_UPDATE(t->table, mk_value_str(&keys[0][0]), mk_value_str(&keys[0][1]), s == MK_STORE_CONFLICT)
+		s = try_hand_over(st, t, keys, held, m);
 	return s;
 }
 
 enum mk_store_status mk_store_hand_over(struct mk_store *st, const struct mk_table_info *t,
 	const struct mk_value *row)
 {
-	const struct mk_table_link *l = mk_table_link(t->table);
-
-	return l != NULL ? hand_over(&(struct work){ .st = st }, t, l, &(struct mk_row){ .v = row })
+	return mk_table_link(t->table) != NULL ? hand_over(st, t, &(struct mk_row){ .v = row }, 1)
 		: MK_STORE_OK;
 }
 
@@ -417,20 +450,25 @@ static enum mk_store_status erase_links(struct work *w, const struct mk_table_in
 	enum mk_store_status s = MK_STORE_OK;
 	size_t copied = 0;
 
-	MK_EACH_ROW(row, w->st, &c) {
-		if (copied >= HAND_OVER_BYTES) {
-			struct mk_range earlier = { .size = sizeof earlier, .before = row->v + t->parts };
-			uint64_t n = 0;
+	MK_EACH_PAGE(page, w->st, &c)
+		for (const struct mk_row *row = page->row, *end = row; row < page->row + page->n; row = end) {
+			if (copied >= HAND_OVER_BYTES) {
+				struct mk_range earlier = { .size = sizeof earlier,
+					.before = row->v + t->parts };
+				uint64_t n = 0;
 
-			s = mk_delete_range(w->st, t->table, row->v, &earlier, &n);
-			w->rows += n;
-			copied = 0;
+				s = mk_delete_range(w->st, t->table, row->v, &earlier, &n);
+				w->rows += n;
+				copied = 0;
+			}
+			for (; end < page->row + page->n && copied < HAND_OVER_BYTES; end++)
+				for (uint32_t k = t->keys; k < t->columns; k++)
+					copied += mk_value_str(&end->v[k]).n;
+			if (s == MK_STORE_OK)
+				s = hand_over(w->st, t, row, (uint32_t)(end - row));
+			if (s != MK_STORE_OK)
+				return s;
 		}
-		if (s != MK_STORE_OK || (s = hand_over(w, t, mk_table_link(t->table), row)) != MK_STORE_OK)
-			return s;
-		for (uint32_t k = t->keys; k < t->columns; k++)
-			copied += mk_value_str(&row->v[k]).n;
-	}
 	return c.status;
 }
 

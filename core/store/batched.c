@@ -1,11 +1,13 @@
 /*
  * store/batched.c - collects jobs into batches, and runs those (meerkat/batched.h)
  *
- * A batch is open until it is full, or until the worker has handled what was in its mailbox. It is one job of
- * its pool, but each of its jobs counts as pending work of the sender. Their completions run together, so
- * the next jobs of the same copies form a batch again.
+ * A batch is open until it is full, or until the worker has handled what was in its mailbox and no earlier
+ * batch of its kind is running. It is one job of its pool, but each of its jobs counts as pending work of the
+ * sender. Their completions run together, so the next jobs of the same copies form a batch again.
  */
 #include "store/batched.h"
+
+#include <meerkat/cursor.h>
 
 #include "base/suspect.h"
 #include "loop/cause.h"
@@ -18,7 +20,7 @@
 
 struct batch {
 	struct mk_job job;
-	struct batch *next; /* open */
+	struct batch *next; /* open, or running */
 	struct mk_pool *pool;
 	uintptr_t kind;
 	uint64_t cause;
@@ -28,7 +30,7 @@ struct batch {
 };
 
 /* Of a worker. */
-static _Thread_local struct batch *open_batches;
+static _Thread_local struct batch *open_batches, *running_batches;
 static _Thread_local struct mk_job closing; /* under way while it has a done */
 
 /* ---- on the job's thread --------------------------------------------------------------------- */
@@ -69,14 +71,44 @@ static void send_writes(struct mk_store *st, struct writes *x)
 {
 	if (x->n == 0)
 		return;
+	MK_SCRATCH(st);
+
 	mk_batches(st, x->v, x->n);
 	for (const struct mk_later_batch *l = x->v; l < x->v + x->n; l++) {
 		mk_store_job_end(st);
 		l->then(st, l->w, l->n, l->status, l->arg);
 	}
-	mk_store_job_end(st);
 	mk_arena_free(&x->arena);
 	x->n = x->rows = 0;
+}
+
+static void send_writes_if_many(struct mk_store *st, struct writes *x)
+{
+	if (x->n != 0 && (x->rows >= LATER_ROWS || mk_arena_bytes(x->arena) >= LATER_BYTES))
+		send_writes(st, x);
+}
+
+int mk_each_batched(struct mk_store *st, const struct mk_jid *const *owners, uint32_t n,
+	int (*fn)(void *arg, uint32_t k), void *arg)
+{
+	struct writes *const outer = waiting, x = { 0 };
+	int r = 0;
+
+	for (uint32_t first = 0, some; first < n && r >= 0; first += some) {
+		some = n - first < MK_BATCH_JOBS ? n - first : MK_BATCH_JOBS;
+		mk_batched_reads_begin(owners + first, some);
+		for (uint32_t k = 0; k < some && r >= 0; k++) {
+			mk_batched_reads_turn(k);
+			waiting = &x;
+			r = fn(arg, first + k);
+			waiting = NULL;
+			send_writes_if_many(st, &x);
+		}
+		mk_batched_reads_end();
+		send_writes(st, &x);
+	}
+	waiting = outer;
+	return r < 0 ? r : 0;
 }
 
 static void run(struct mk_job *job, void *st)
@@ -85,7 +117,7 @@ static void run(struct mk_job *job, void *st)
 	const mk_usec until = mk_now_usec() + SLOW_USEC;
 	struct writes x = { 0 };
 
-	mk_batched_reads_begin(b->accounts, b->n);
+	mk_batched_reads_begin((const struct mk_jid *const *)b->accounts, b->n);
 	for (; b->ran < b->n && mk_now_usec() < until; b->ran++) {
 		struct mk_job *j = b->jobs[b->ran];
 
@@ -95,8 +127,7 @@ static void run(struct mk_job *job, void *st)
 		j->run(j, st);
 		waiting = NULL;
 		mk_suspect.inherited = 0;
-		if (x.n != 0 && (x.rows >= LATER_ROWS || mk_arena_bytes(x.arena) >= LATER_BYTES))
-			send_writes(st, &x);
+		send_writes_if_many(st, &x);
 	}
 	mk_batched_reads_end();
 	send_writes(st, &x);
@@ -104,10 +135,52 @@ static void run(struct mk_job *job, void *st)
 
 /* ---- on the worker --------------------------------------------------------------------------- */
 
+static struct batch **find(struct batch **link, const struct mk_pool *p, uintptr_t kind, uint64_t cause)
+{
+	while (*link != NULL && ((*link)->pool != p || (*link)->kind != kind || (*link)->cause != cause))
+		link = &(*link)->next;
+	return link;
+}
+
+static void close_batch(struct batch **link)
+{
+	struct batch *b = *link;
+	const uint64_t cause = mk_cause_swap(b->cause);
+
+	*link = b->next;
+	b->next = running_batches;
+	running_batches = b;
+	mk_pool_submit(b->pool, &b->job);
+	mk_cause_swap(cause);
+}
+
+/* Copies from another worker trickle in, and each small batch would cost a transaction. */
+static void close_unless_behind(struct mk_job *)
+{
+	closing.done = NULL;
+	for (struct batch **link = &open_batches; *link != NULL;)
+		if (*find(&running_batches, (*link)->pool, (*link)->kind, (*link)->cause) == NULL)
+			close_batch(link);
+		else
+			link = &(*link)->next;
+}
+
+static void close_soon(void)
+{
+	if (closing.done != NULL || open_batches == NULL)
+		return;
+	closing.done = close_unless_behind;
+	mk_job_begin(&closing);
+	mk_job_end(&closing);
+}
+
 static void done(struct mk_job *job)
 {
-	struct batch *b = MK_CONTAINER(job, struct batch, job);
+	struct batch *b = MK_CONTAINER(job, struct batch, job), **link = &running_batches;
 
+	while (*link != b)
+		link = &(*link)->next;
+	*link = b->next;
 	for (uint32_t k = 0; k < b->n; k++) {
 		struct mk_job *j = b->jobs[k];
 
@@ -120,32 +193,7 @@ static void done(struct mk_job *job)
 		mk_cause_remove(b->cause, MK_PENDING_JOB);
 	}
 	mk_free(b);
-}
-
-static void close_batch(struct batch **link)
-{
-	struct batch *b = *link;
-	const uint64_t cause = mk_cause_swap(b->cause);
-
-	*link = b->next;
-	mk_pool_submit(b->pool, &b->job);
-	mk_cause_swap(cause);
-}
-
-static void close_all(struct mk_job *)
-{
-	closing.done = NULL;
-	while (open_batches != NULL)
-		close_batch(&open_batches);
-}
-
-static struct batch **find(const struct mk_pool *p, uintptr_t kind)
-{
-	struct batch **link = &open_batches;
-
-	while (*link != NULL && ((*link)->pool != p || (*link)->kind != kind || (*link)->cause != mk_cause))
-		link = &(*link)->next;
-	return link;
+	close_soon();
 }
 
 /* An account's second job would not see what its first has left to mk_batch_later. */
@@ -159,7 +207,7 @@ static bool takes(const struct batch *b, const struct mk_jid *account)
 
 void mk_pool_submit_batched(struct mk_pool *p, struct mk_job *j, uintptr_t kind, const struct mk_jid *account)
 {
-	struct batch **link = find(p, kind), *b = *link;
+	struct batch **link = find(&open_batches, p, kind, mk_cause), *b = *link;
 
 	if (b == NULL || !takes(b, account)) {
 		if (b != NULL)
@@ -176,9 +224,5 @@ void mk_pool_submit_batched(struct mk_pool *p, struct mk_job *j, uintptr_t kind,
 	mk_cause_add(b->cause, MK_PENDING_JOB);
 	b->jobs[b->n] = j;
 	b->accounts[b->n++] = mk_jid_ref(account);
-	if (closing.done == NULL) {
-		closing.done = close_all;
-		mk_job_begin(&closing);
-		mk_job_end(&closing);
-	}
+	close_soon();
 }

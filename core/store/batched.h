@@ -11,7 +11,7 @@
 
 #include "loop/job.h"
 
-#define MK_BATCH_JOBS 128
+#define MK_BATCH_JOBS 256
 
 struct mk_store_backend;
 struct mk_table_info;
@@ -26,8 +26,8 @@ void mk_job_in_batch(struct mk_inst *i, uintptr_t kind, const struct mk_jid *acc
 
 /* ---- batched_reads.c; without effect on a thread that runs no batch ------------------------- */
 
-/* Around the jobs of these accounts, which are borrowed, and before the job of each. */
-void mk_batched_reads_begin(struct mk_jid *const *accounts, uint32_t n);
+/* Around the jobs of these accounts or rooms, which are borrowed, and before the job of each. */
+void mk_batched_reads_begin(const struct mk_jid *const *owners, uint32_t n);
 void mk_batched_reads_turn(uint32_t index);
 void mk_batched_reads_end(void);
 /* True: the checked read r has its result, in the job's arena. */
@@ -41,7 +41,7 @@ void mk_batched_reads_forget(void);
 
 /* ---- reads.c -------------------------------------------------------------------------------- */
 
-/* Both for checked reads of i. A copy shares the words of a search. */
+/* Both for checked reads of i. */
 struct mk_range *mk_range_copy(struct mk_arena *a, const struct mk_table_info *i, const struct mk_range *r);
 bool mk_reads_equal(const struct mk_table_info *i, const struct mk_read *x, const struct mk_read *y);
 

@@ -6,6 +6,8 @@
  */
 #include "store/batched.h"
 
+#include <meerkat/claim.h>
+
 #include "store/inner.h"
 #include "store/page.h"
 #include "base/ban.h"
@@ -25,7 +27,8 @@ struct shared_read {
 };
 
 static _Thread_local struct sharing {
-	struct mk_jid *const *accounts;
+	struct sharing *outer;
+	struct mk_value owners[MK_BATCH_JOBS][2];
 	uint32_t jobs, job;
 	uint32_t n, oldest; /* in shared: the first that this job may use */
 	bool is_off;        /* for this job */
@@ -40,11 +43,19 @@ static void drop(struct shared_read *s)
 		mk_arena_free(&s->arena);
 }
 
-void mk_batched_reads_begin(struct mk_jid *const *accounts, uint32_t n)
+void mk_batched_reads_begin(const struct mk_jid *const *owners, uint32_t n)
 {
-	sharing = mk_alloc(sizeof *sharing);
-	sharing->accounts = accounts;
-	sharing->jobs = n;
+	struct sharing *s = mk_alloc(sizeof *s);
+
+	for (uint32_t k = 0; k < n; k++) {
+		const struct mk_str host = mk_claim_domain(owners[k]);
+
+		s->owners[k][0] = mk_text(host.n != 0 ? host : mk_jid_domain(owners[k]));
+		s->owners[k][1] = mk_text(host.n != 0 ? mk_jid_bare(owners[k]) : mk_jid_local(owners[k]));
+	}
+	s->jobs = n;
+	s->outer = sharing;
+	sharing = s;
 }
 
 void mk_batched_reads_turn(uint32_t index)
@@ -59,9 +70,13 @@ void mk_batched_reads_turn(uint32_t index)
 
 void mk_batched_reads_end(void)
 {
+	struct sharing *outer = sharing->outer;
+
 	mk_batched_reads_turn(sharing->jobs);
 	mk_free(sharing);
-	sharing = NULL;
+	sharing = outer;
+	/* The outer batch has not seen what this one has written or waited for. */
+	mk_batched_reads_note_call(false);
 }
 
 void mk_batched_reads_note_call(bool is_read)
@@ -111,9 +126,7 @@ static bool share(struct mk_store *st, const struct mk_table_info *i, const stru
 	for (uint32_t k = 0; k < n; k++) {
 		struct mk_value *key = mk_values_copy(a, r->key, r->op == MK_READ_GET ? i->keys : i->parts);
 
-		key[0] = mk_text(mk_jid_domain(sharing->accounts[s.first + k]));
-		key[1] = mk_text(mk_jid_local(sharing->accounts[s.first + k]));
-		keys[k] = key;
+		keys[k] = memcpy(key, sharing->owners[s.first + k], sizeof *sharing->owners);
 		s.reads[k] = (struct mk_read){ .op = r->op, .table = r->table, .key = key, .range = range };
 	}
 	const struct mk_arena *const of_cursor = mk_page_read_into(a);
@@ -154,11 +167,8 @@ static bool answer(struct mk_store *st, struct shared_read *s, struct mk_read *r
 
 static bool is_of_account(const struct mk_table_info *i, const struct mk_read *r)
 {
-	const struct mk_jid *account = sharing->accounts[sharing->job];
-	const struct mk_value own[] = { mk_text(mk_jid_domain(account)), mk_text(mk_jid_local(account)) };
-
-	return (r->op == MK_READ_GET ? i->keys >= 2 : i->parts >= 2 && r->range->search == NULL) &&
-		mk_values_equal(r->key, own, 2);
+	return (r->op == MK_READ_GET ? i->keys : i->parts) >= 2 &&
+		mk_values_equal(r->key, sharing->owners[sharing->job], 2);
 }
 
 bool mk_batched_read(struct mk_store *st, const struct mk_table_info *i, struct mk_read *r)

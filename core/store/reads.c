@@ -121,6 +121,7 @@ struct mk_range *mk_range_copy(struct mk_arena *a, const struct mk_table_info *i
 	copy->after = mk_values_copy(a, r->after, i->keys - i->parts);
 	copy->before = mk_values_copy(a, r->before, i->keys - i->parts);
 	copy->equals = mk_values_copy(a, r->equals, i->columns);
+	copy->search = r->search != NULL ? mk_arena_strdup(a, r->search) : NULL;
 	return copy;
 }
 
@@ -164,10 +165,12 @@ bool mk_reads_equal(const struct mk_table_info *i, const struct mk_read *x, cons
 
 	if (x->op != y->op || x->table != y->table || !mk_values_equal(x->key, y->key, key_columns(i, x->op)))
 		return false;
-	return x->op == MK_READ_GET || (a->limit == b->limit && a->backward == b->backward &&
-		a->search == NULL && b->search == NULL && bounds_equal(a->equals, b->equals, i->columns) &&
-		bounds_equal(a->after, b->after, i->keys - i->parts) &&
-		bounds_equal(a->before, b->before, i->keys - i->parts));
+	return x->op == MK_READ_GET ||
+		(a->limit == b->limit && a->backward == b->backward &&
+			(a->search == b->search || mk_streq(a->search, b->search)) &&
+			bounds_equal(a->equals, b->equals, i->columns) &&
+			bounds_equal(a->after, b->after, i->keys - i->parts) &&
+			bounds_equal(a->before, b->before, i->keys - i->parts));
 }
 
 static enum mk_store_status send_announced(struct mk_store *st)

@@ -16,8 +16,8 @@
 
 MK_BEGIN_DECLS
 
-/* Whether many accounts may be getting s now: it is a groupchat message, or a message from a domain, such as
- * an announcement. Any thread. */
+/* Whether many accounts may be getting s now: it is a groupchat message, or a message from a domain or from a
+ * room itself, such as an announcement or an invitation. Any thread. */
 MK_API bool mk_stanza_is_batched(const struct mk_stanza *s);
 
 /* mk_ev_job_then for the account of ev->to. The job is batched only if mk_stanza_is_batched. */
@@ -39,6 +39,14 @@ typedef void mk_written_fn(struct mk_store *st, const struct mk_write *w, uint32
 	void *arg);
 MK_API void mk_batch_later(struct mk_store *st, const struct mk_write *w, uint32_t n, mk_written_fn *then,
 	void *arg);
+
+/*
+ * In a job: calls fn for each of n bare addresses, until it returns an error, which is returned. The calls
+ * are like batched jobs, so none may change the rows of a later one. What they leave to mk_batch_later is
+ * written before this returns. A room's rows are those that begin with mk_claim_domain and its address.
+ */
+MK_API int mk_each_batched(struct mk_store *st, const struct mk_jid *const *owners, uint32_t n,
+	int (*fn)(void *arg, uint32_t k), void *arg);
 
 MK_END_DECLS
 #endif
