@@ -27,8 +27,8 @@
 #define SMALL_BYTES (256 << 10) /* a smaller fan-out waits only behind a larger one */
 #define QUEUE_SHARE 4           /* copies under way may weigh this part of the write-behind queue */
 #define LARGE_BYTES (16 << 10)  /* a smaller stanza that is not stored has no weight */
-#define TURN_COPIES 1024
-#define TURN_MS 2
+#define TURN_COPIES 256
+#define TURN_MS 1
 #define STALLED_USEC 1000000    /* then SMALL_BYTES go although there is no room */
 #define PENDING_BYTES (1 << 20) /* count as one piece of the sender's pending work */
 
