@@ -7,10 +7,12 @@
  */
 #include "chat.h"
 
+#include <meerkat/array.h>
 #include <meerkat/cursor.h>
 #include <meerkat/region.h>
 #include <meerkat/svc/archive.h>
 #include <meerkat/svc/inbox.h>
+#include <meerkat/svc/memberships.h>
 
 #include "../lib/first-giver/first_giver.h"
 #include "../lib/json-members/json_members.h"
@@ -30,6 +32,10 @@ struct search {
 	const char *text;
 	int64_t before;
 	uint32_t limit;
+	/* Her groups in her own domain, and those of them that she lists, which are searched together. */
+	struct mk_str *joined;
+	struct mk_jid **listed;
+	uint32_t joined_n, listed_n;
 	/* The archive that is being read. */
 	const struct mk_jid *group;
 	int membership; /* 0: not asked yet */
@@ -91,13 +97,29 @@ static void add_hit(void *search, const struct mk_archive_entry *e)
 		mk_json_free(&form);
 }
 
+static struct mk_archive_range begin_reading(struct search *s, const struct mk_jid *group,
+	const struct mk_jid *with)
+{
+	s->group = group;
+	s->lowest = INT64_MAX;
+	/* The floor may be the id of her own copy of a group's message. */
+	return (struct mk_archive_range){ sizeof(struct mk_archive_range), s->floor - (s->floor != 0),
+		s->before, with, s->limit, false };
+}
+
+/* n: the result of the service. 0, or an error. */
+static int end_reading(struct search *s, int n)
+{
+	if (n == (int)s->limit && s->lowest != INT64_MAX)
+		raise_floor(s, s->lowest);
+	return n < 0 ? n : s->membership < 0 && s->membership != -MK_ENOENT ? s->membership : 0;
+}
+
 /* group NULL: her own archive, where `with` may name a person. 0, or an error as of the service. */
 static int search_archive(struct search *s, const struct mk_jid *group, const struct mk_jid *with)
 {
 	MK_SCRATCH(s->st);
-	/* The floor may be the id of her own copy of a group's message. */
-	const struct mk_archive_range range = { sizeof range, s->floor - (s->floor != 0), s->before, with,
-		s->limit, false };
+	const struct mk_archive_range range = begin_reading(s, group, with);
 	struct mk_inst *archive;
 	const struct mk_archive_svc *svc = service_at(group != NULL ? mk_claim_domain(group)
 								    : mk_jid_domain(s->user),
@@ -105,14 +127,27 @@ static int search_archive(struct search *s, const struct mk_jid *group, const st
 
 	if (svc == NULL || svc->search == NULL)
 		return -MK_ENOENT;
-	s->group = group;
-	s->lowest = INT64_MAX;
-	const int n = svc->search(archive, s->st, group != NULL ? group : s->user, &range, s->text, add_hit,
-		s);
+	return end_reading(s,
+		svc->search(archive, s->st, group != NULL ? group : s->user, &range, s->text, add_hit, s));
+}
 
-	if (n == (int)range.limit && s->lowest != INT64_MAX)
-		raise_floor(s, s->lowest);
-	return n < 0 ? n : s->membership < 0 && s->membership != -MK_ENOENT ? s->membership : 0;
+static bool has_joined(const struct search *s, struct mk_str group)
+{
+	for (uint32_t k = 0; k < s->joined_n; k++)
+		if (mk_str_eq(s->joined[k], group))
+			return true;
+	return false;
+}
+
+static int search_group(struct search *s, const struct mk_jid *group)
+{
+	if (mk_region_is_remote(group))
+		return -MK_ENOENT;
+	s->membership = 0;
+	if (!has_joined(s, mk_jid_bare(group)))
+		return search_archive(s, group, NULL);
+	MK_PUSH(s->listed, s->listed_n) = mk_jid_ref(group);
+	return 0;
 }
 
 static bool search_listed(void *search, const struct mk_inbox_entry *e)
@@ -121,8 +156,7 @@ static bool search_listed(void *search, const struct mk_inbox_entry *e)
 	struct mk_jid *with = NULL;
 
 	if (mk_jid_parse(e->with, &with) == 0 && chat_type_of(s->inst, with) == CHAT_GROUP) {
-		s->membership = 0;
-		const int r = mk_region_is_remote(with) ? -MK_ENOENT : search_archive(s, with, NULL);
+		const int r = search_group(s, with);
 
 		s->lacks_group |= r == -MK_ENOENT;
 		s->err = r == -MK_ENOENT ? 0 : r;
@@ -133,12 +167,29 @@ static bool search_listed(void *search, const struct mk_inbox_entry *e)
 
 static int search_all(struct search *s)
 {
-	struct mk_inst *inbox;
+	struct mk_inst *inbox, *light, *mam;
 	const struct mk_inbox_svc *svc = mk_service_get(s->inst, "inbox", 1, &inbox);
+	const struct mk_memberships_svc *groups = service_at(mk_jid_domain(s->user), MK_MEMBERSHIPS, &light);
+	const struct mk_archive_news_svc *archives = service_at(mk_jid_domain(s->user), MK_ARCHIVE_NEWS,
+		&mam);
 	int r = svc != NULL ? search_archive(s, NULL, NULL) : -MK_ENOENT;
 
+	if (r == 0 && groups != NULL && archives != NULL)
+		r = groups->rooms(light, s->st, s->user, &s->joined, &s->joined_n);
 	if (r == 0)
 		r = svc->each(inbox, s->st, s->user, 0, false, search_listed, s);
+	if (r >= 0 && s->err == 0 && archives != NULL && s->listed_n != 0) {
+		MK_SCRATCH(s->st);
+		const struct mk_archive_range range = begin_reading(s, s->listed[0], NULL);
+
+		s->membership = 1;
+		r = end_reading(s,
+			archives->search(mam, s->st, (const struct mk_jid *const *)s->listed, s->listed_n,
+				&range, s->text, add_hit, s));
+	}
+	while (s->listed_n > 0)
+		mk_jid_unref(&s->listed[--s->listed_n]);
+	mk_free(s->listed);
 	return r < 0 ? r : s->err;
 }
 

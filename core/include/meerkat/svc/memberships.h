@@ -1,12 +1,12 @@
 /*
  * meerkat/svc/memberships.h - batched reads about all groups of a user
  *
- * All functions run in jobs, and return 0, -MK_EAGAIN or -MK_EIO.
+ * All functions run in jobs, and fail with -MK_EAGAIN or -MK_EIO.
  */
 #ifndef MK_SVC_MEMBERSHIPS_H
 #define MK_SVC_MEMBERSHIPS_H
 
-#include <meerkat/plugin.h>
+#include <meerkat/svc/archive.h>
 
 MK_BEGIN_DECLS
 
@@ -31,6 +31,11 @@ struct mk_archive_news_svc {
 	 * node has not written yet, but not those of other nodes. */
 	int (*have_newer)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *const *owners,
 		uint32_t n, int64_t after, bool *out);
+	/* mk_archive_svc.search for the last entries of n rooms together, which fn gets in any order. It is
+	 * fastest if the rooms with the newest entries come first. */
+	int (*search)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *const *rooms, uint32_t n,
+		const struct mk_archive_range *r, const char *text,
+		void (*fn)(void *arg, const struct mk_archive_entry *entry), void *arg);
 };
 
 MK_END_DECLS
