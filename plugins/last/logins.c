@@ -3,6 +3,7 @@
  */
 #include "last.h"
 
+#include <meerkat/batched.h>
 #include <meerkat/rights.h>
 
 #include "../lib/command-results/command_results.h"
@@ -10,6 +11,9 @@
 #define USERS_MAX 100
 
 struct logins {
+	struct mk_inst *inst;
+	struct mk_cmd *cmd;
+	struct mk_store *st;
 	struct mk_jid *user[USERS_MAX];
 	int64_t since_ms[USERS_MAX];   /* of the newest session; 0 without one  */
 	unsigned n;
@@ -40,12 +44,18 @@ static void note_session(struct mk_inst *, struct mk_session *s, void *data)
 			l->since_ms[k] = mk_session_since_ms(s);
 }
 
-static int add_row(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, const struct mk_jid *user,
-	int64_t since_ms)
+static int add_row(void *logins, uint32_t k)
 {
+	const struct logins *l = logins;
+	const struct mk_jid *user = l->user[k];
+	const int64_t since_ms = l->since_ms[k];
+	struct mk_cmd *c = l->cmd;
 	int64_t time_ms = since_ms;
 	struct mk_str status;
-	int r = since_ms != 0 ? 0 : gone_get(i, st, user, &time_ms, &status);
+
+	if (mk_account_outranks(user, mk_cmd_asked_by(c)))
+		return 0;
+	const int r = since_ms != 0 ? 0 : gone_get(l->inst, l->st, user, &time_ms, &status);
 
 	if (r < 0 && r != -MK_ENOENT)
 		return cmd_no_storage(c);
@@ -58,16 +68,15 @@ static int add_row(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, con
 
 static int run(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 {
-	struct logins l = { .n = 0 };
+	struct logins l = { .inst = i, .cmd = c, .st = st };
 	int r = parse_names(c, &l);
 
-	if (r == 0)
+	if (r == 0) {
 		mk_sessions_visit(i, note_session, &l, NULL);
-	for (unsigned k = 0; k < l.n; k++) {
-		if (r == 0 && !mk_account_outranks(l.user[k], mk_cmd_asked_by(c)))
-			r = add_row(i, c, st, l.user[k], l.since_ms[k]);
-		mk_jid_unref(&l.user[k]);
+		r = mk_each_batched(st, (const struct mk_jid *const *)l.user, l.n, add_row, &l);
 	}
+	for (unsigned k = 0; k < l.n; k++)
+		mk_jid_unref(&l.user[k]);
 	return r;
 }
 

@@ -109,15 +109,9 @@ static int is_owner(struct mk_inst *, struct mk_store *st, const struct mk_jid *
 /* The default of the field is no name. */
 static struct mk_str name_of(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room)
 {
-	struct mk_str name = MK_STR_NONE;
-	struct room *r = NULL;
+	const struct mk_elem *config = mk_claim_is_of(i, room) ? room_read_config(st, room) : NULL;
 
-	if (!mk_claim_is_of(i, room) || room_read(st, room, &r, NULL) < 0 || r == NULL)
-		return name;
-	if (r->config != NULL && (name = mk_elem_child_text(r->config, "roomname", NULL)).n != 0)
-		name.p = mk_arena_strndup(mk_store_arena(st), name.p, name.n);
-	room_unref(&r);
-	return name;
+	return config != NULL ? mk_elem_child_text(config, "roomname", NULL) : MK_STR_NONE;
 }
 
 int archive_start(struct mk_inst *i)

@@ -10,6 +10,7 @@
 #include <meerkat/retention.h>
 #include <meerkat/address_state.h>
 #include <meerkat/auth.h>
+#include <meerkat/batched.h>
 #include <meerkat/copies.h>
 #include <meerkat/update.h>
 
@@ -68,7 +69,7 @@ static int count_rooms(struct mk_inst *i, struct mk_store *st, const struct mk_j
 	int err = 0;
 
 	if (mk_claim_address(c->host, mk_jid_domain(account), &service) == 0)
-		err = rooms_count(st, service, account, 0, &n);
+		err = rooms_count(st, service, &account, 1, 0, &n);
 	mk_jid_unref(&service);
 	out->count = (int64_t)n;
 	return err;
@@ -77,16 +78,18 @@ static int count_rooms(struct mk_inst *i, struct mk_store *st, const struct mk_j
 const struct mk_quota rooms_quota = { .size = sizeof rooms_quota, .name = "rooms", .what = "rooms",
 	.count_setting = "rooms_per_user", .measure = count_rooms, .error = MK_ERR_BAD_REQUEST };
 
-/* Whether user, who may be of any domain, can be in one more room of that service: 0, -MK_ELIMIT ... */
+/* Whether each of n users, who may be of any domain, can be in one more room of that service. */
 static int check_rooms(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
-	const struct mk_jid *user)
+	const struct mk_jid *const *users, uint32_t n, bool *fits)
 {
 	int64_t limit = mk_quota_limit(i, &rooms_quota).count;
-	uint64_t n = 0;
-	int err = limit >= 0 ? rooms_count(st, room, user, (uint32_t)limit, &n) : 0;
+	uint64_t *counts = mk_arena_alloc(mk_store_arena(st), (n + 1) * sizeof *counts);
+	int err = limit >= 0 ? rooms_count(st, room, users, n, (uint32_t)limit, counts) : 0;
 
-	return err < 0 ? err
-		: mk_quota_fits(i, &rooms_quota, (struct mk_quota_amount){ (int64_t)n, -1 }, 1, 0);
+	for (uint32_t k = 0; err == 0 && k < n; k++)
+		fits[k] = mk_quota_fits(i, &rooms_quota, (struct mk_quota_amount){ (int64_t)counts[k], -1 },
+				  1, 0) == 0;
+	return err;
 }
 
 static int refuse_quota(struct mk_inst *i, struct mk_arena *a, struct outcome *o)
@@ -113,48 +116,84 @@ static int store_new(struct mk_inst *i, struct mk_store *st, struct mk_arena *a,
 
 /* ---- who is not added ---------------------------------------------------------------- */
 
-/* Drops new members who have reached their limit of rooms. */
-static int drop_full(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
-	struct affs *changes)
+/* The users whom a change adds, or those whom it removes, in its order. */
+struct users {
+	struct mk_inst *inst;
+	struct mk_store *st;
+	const struct wish *wish;
+	struct mk_jid *there; /* the requester's address in the room   */
+	const struct mk_jid **v;
+	bool *may_join;
+	uint32_t n;
+};
+
+static struct users users_of(struct mk_inst *i, struct mk_store *st, const struct wish *w,
+	const struct affs *changes, bool are_new)
 {
-	for (uint32_t k = changes->n; k-- > 0;) {
-		int err = changes->v[k].was == AFF_NONE ? check_rooms(i, st, room, changes->v[k].jid) : 0;
-		if (err == -MK_ELIMIT) {
-			mk_log(i, MK_NOTICE, "a user is in too many rooms, and is not added to another",
-				"user=%s room=%s", mk_jid_full(changes->v[k].jid), mk_jid_full(room));
+	struct users u = { i, st, w, .v = mk_arena_alloc(mk_store_arena(st), (changes->n + 1) * sizeof *u.v),
+		.may_join = mk_arena_alloc(mk_store_arena(st), changes->n + 1) };
+
+	for (uint32_t k = 0; k < changes->n; k++)
+		if ((are_new ? changes->v[k].was : changes->v[k].is) == AFF_NONE)
+			u.v[u.n++] = changes->v[k].jid;
+	return u;
+}
+
+static void drop_refused(const struct users *u, struct affs *changes)
+{
+	for (uint32_t k = changes->n, n = u->n; k-- > 0;)
+		if (changes->v[k].was == AFF_NONE && !u->may_join[--n])
 			affs_remove(changes, k);
-		} else if (err < 0) {
-			return err;
-		}
-	}
+}
+
+/* Drops new members who have reached their limit of rooms. */
+static int drop_full(struct mk_inst *i, struct mk_store *st, const struct wish *w, struct affs *changes)
+{
+	const struct users u = users_of(i, st, w, changes, true);
+	const int err = check_rooms(i, st, w->room, u.v, u.n, u.may_join);
+
+	if (err < 0)
+		return err;
+	for (uint32_t k = 0; k < u.n; k++)
+		if (!u.may_join[k])
+			mk_log(i, MK_NOTICE, "a user is in too many rooms, and is not added to another",
+				"user=%s room=%s", mk_jid_full(u.v[k]), mk_jid_full(w->room));
+	drop_refused(&u, changes);
 	return 0;
+}
+
+static int ask_user(void *users, uint32_t k)
+{
+	const struct users *u = users;
+	const struct wish *w = u->wish;
+	int may = mk_blocking_check(u->inst, u->st, u->v[k], w->by, MK_BLOCKING_MESSAGE_IN);
+
+	if (may == 1)
+		may = mk_blocking_check(u->inst, u->st, u->v[k], u->there, MK_BLOCKING_MESSAGE_IN);
+	if (may == 1)
+		may = mk_member_guard_check(u->inst, u->st,
+			&(struct mk_room_addition){ .size = sizeof(struct mk_room_addition),
+				.room = w->room,
+				.by = w->by,
+				.user = u->v[k] });
+	u->may_join[k] = may > 0;
+	return may;
 }
 
 /* Those whose own block list (XEP-0191) has the one who adds them, or what he would be in the room; and
  * those for whom a guard, such as antispam, refuses him. */
 static int drop_blocking(struct mk_inst *i, struct mk_store *st, const struct wish *w, struct affs *changes)
 {
-	struct mk_jid *there = NULL;
-	int may = 1;
+	struct users u = users_of(i, st, w, changes, true);
 
-	if (w->by == NULL || mk_jid_with_resource(w->room, mk_jid_bare(w->by), &there) < 0)
+	if (w->by == NULL || mk_jid_with_resource(w->room, mk_jid_bare(w->by), &u.there) < 0)
 		return 0;
-	for (uint32_t k = changes->n; may >= 0 && k-- > 0;) {
-		const struct mk_jid *user = changes->v[k].jid;
-		if (changes->v[k].was != AFF_NONE)
-			continue;
-		may = mk_blocking_check(i, st, user, w->by, MK_BLOCKING_MESSAGE_IN);
-		if (may == 1)
-			may = mk_blocking_check(i, st, user, there, MK_BLOCKING_MESSAGE_IN);
-		if (may == 1)
-			may = mk_member_guard_check(i, st, &(struct mk_room_addition){
-				.size = sizeof(struct mk_room_addition), .room = w->room, .by = w->by,
-				.user = user });
-		if (may == 0)
-			affs_remove(changes, k);
-	}
-	mk_jid_unref(&there);
-	return may < 0 ? may : 0;
+	const int err = mk_each_batched(st, u.v, u.n, ask_user, &u);
+
+	if (err == 0)
+		drop_refused(&u, changes);
+	mk_jid_unref(&u.there);
+	return err;
 }
 
 /* Silently drops users who must not be added. */
@@ -166,7 +205,7 @@ static int drop_unwilling(struct mk_inst *i, struct mk_store *st, const struct w
 
 	if (err == 0)
 		err = drop_blocking(i, st, w, changes);
-	return err < 0 ? err : drop_full(i, st, w->room, changes);
+	return err < 0 ? err : drop_full(i, st, w, changes);
 }
 
 /* ---- a new room ---------------------------------------------------------------------- */
@@ -192,6 +231,7 @@ static int create(struct mk_inst *i, struct mk_store *st, struct mk_arena *a, co
 	struct affs after = { 0 };
 	int64_t version = version_after(NULL);
 	const char *why = affs_compare(&nobody, &o->changes);
+	bool fits = false;
 	int err;
 
 	if (why == NULL && affs_find(&o->changes, w->by) != NULL)
@@ -203,9 +243,9 @@ static int create(struct mk_inst *i, struct mk_store *st, struct mk_arena *a, co
 	err = mk_room_check_address(i, st, w->room);
 	if (err < 0)
 		return err == -MK_EPERM ? refuse(o, MK_ERR_RESOURCE_CONSTRAINT, MK_ROOM_IN_DOUBT_TEXT) : err;
-	err = check_rooms(i, st, w->room, w->by);
-	if (err < 0)
-		return err == -MK_ELIMIT ? refuse_quota(i, a, o) : err;
+	err = check_rooms(i, st, w->room, (const struct mk_jid *[]){ w->by }, 1, &fits);
+	if (err < 0 || !fits)
+		return err < 0 ? err : refuse_quota(i, a, o);
 	err = drop_unwilling(i, st, w, &o->changes);
 	if (err < 0)
 		return err;
@@ -314,6 +354,15 @@ static int destroy(enum aff by, struct outcome *o)
 
 /* ---- all of them --------------------------------------------------------------------- */
 
+static int note_departure(void *users, uint32_t k)
+{
+	const struct users *u = users;
+
+	if (mk_address_has_owner(u->st, u->v[k]) != 0)
+		mk_copies_member_left(u->wish->room, u->v[k]);
+	return 0;
+}
+
 static int attempt(struct mk_inst *i, struct mk_store *st, struct mk_arena *a, const struct wish *w,
 	struct outcome *o)
 {
@@ -347,10 +396,11 @@ static int attempt(struct mk_inst *i, struct mk_store *st, struct mk_arena *a, c
 	if (o->after == NULL && (err = mk_tombstone_purge(st, w->room, NULL, INT64_MAX)) < 0)
 		return err;
 	err = o->before == NULL ? store_new(i, st, a, w, o) : room_write(st, o->before, o->after, row);
-	for (uint32_t k = 0; err == 0 && o->after != NULL && k < o->changes.n; k++)
-		if (o->changes.v[k].is == AFF_NONE &&
-		    mk_address_has_owner(st, o->changes.v[k].jid) != 0)
-			mk_copies_member_left(w->room, o->changes.v[k].jid);
+	if (err == 0 && o->after != NULL) {
+		struct users gone = users_of(i, st, w, &o->changes, false);
+
+		mk_each_batched(st, gone.v, gone.n, note_departure, &gone);
+	}
 	if (err == 0 && o->after == NULL && archive_erase(i, st, w->room) < 0)
 		mk_log(i, MK_WARN, "the archive of a room that is gone could not be removed", "room=%s",
 			mk_jid_full(w->room));

@@ -76,13 +76,15 @@ extern const struct mk_table *const light_tables[];
 
 /* *out is NULL if the room does not exist. row (may be NULL) gets the row version for room_write. */
 int room_read(struct mk_store *st, const struct mk_jid *jid, struct room **out, uint64_t *row);
+/* In the job's arena. NULL: there is none, or storage has failed. */
+const struct mk_elem *room_read_config(struct mk_store *st, const struct mk_jid *jid);
 /* The user's enum aff, without reading the other members; or an error. */
 int occupant_read(struct mk_store *st, const struct mk_jid *room, const struct mk_jid *user);
 /* Replaces before, from room_read, with after; either may be NULL. -MK_ECONFLICT: the room has changed
  * meanwhile. */
 int room_write(struct mk_store *st, const struct room *before, const struct room *after, uint64_t row);
-/* Counts the user's rooms at the same service as room, up to most. */
-int rooms_count(struct mk_store *st, const struct mk_jid *room, const struct mk_jid *user,
+/* Counts each user's rooms at the same service as room, up to most. */
+int rooms_count(struct mk_store *st, const struct mk_jid *room, const struct mk_jid *const *users, uint32_t n,
 	uint32_t most, uint64_t *out);
 /* As mk_memberships_svc.members, for rooms of that domain. */
 int occupants_each(struct mk_store *st, struct mk_str domain, const struct mk_str *rooms, uint32_t n,

@@ -116,11 +116,25 @@ int occupant_read(struct mk_store *st, const struct mk_jid *room, const struct m
 	return row.v[O_AFFILIATION].as.i == AFF_OWNER ? AFF_OWNER : AFF_MEMBER;
 }
 
+static struct mk_elem *config_in(struct mk_arena *a, const struct mk_row *room)
+{
+	struct mk_elem *config;
+
+	return mk_elem_read(a, mk_value_str(&room->v[R_CONFIG]), &config) == 0 ? config : NULL;
+}
+
+const struct mk_elem *room_read_config(struct mk_store *st, const struct mk_jid *jid)
+{
+	const struct mk_value key[] = { mk_text(mk_claim_domain(jid)), mk_textz(mk_jid_full(jid)) };
+	struct mk_row row;
+
+	return mk_get(st, &room_table, key, &row) == MK_STORE_OK ? config_in(mk_store_arena(st), &row) : NULL;
+}
+
 int room_read(struct mk_store *st, const struct mk_jid *jid, struct room **out, uint64_t *row)
 {
 	const struct mk_value key[2] = { mk_text(mk_claim_domain(jid)), mk_textz(mk_jid_full(jid)) };
 	struct affs occupants = { 0 };
-	struct mk_elem *config = NULL;
 	struct mk_row found;
 	enum mk_store_status s;
 	int err;
@@ -136,11 +150,9 @@ int room_read(struct mk_store *st, const struct mk_jid *jid, struct room **out, 
 		affs_clear(&occupants);
 		return err;
 	}
-	if (mk_elem_read(mk_store_arena(st), mk_value_str(&found.v[R_CONFIG]), &config) < 0)
-		config = NULL;
 	affs_sort(&occupants);
 	mk_uid_seen(found.v[R_VERSION].as.i);
-	*out = room_new(jid, found.v[R_VERSION].as.i, config, &occupants);
+	*out = room_new(jid, found.v[R_VERSION].as.i, config_in(mk_store_arena(st), &found), &occupants);
 	if (row != NULL)
 		*row = found.version;
 	return 0;
@@ -215,15 +227,23 @@ static const struct mk_value *of_user(struct mk_store *st, const struct mk_jid *
 	return all;
 }
 
-int rooms_count(struct mk_store *st, const struct mk_jid *room, const struct mk_jid *user,
+int rooms_count(struct mk_store *st, const struct mk_jid *room, const struct mk_jid *const *users, uint32_t n,
 	uint32_t most, uint64_t *out)
 {
-	struct mk_value domain = mk_text(mk_claim_domain(room));
-	struct mk_range range = { .size = sizeof range, .limit = most, .equals = of_user(st, user) };
-	enum mk_store_status s = mk_count_rows(st, &occupant_table, &domain, &range, out);
+	MK_SCRATCH(st);
+	const struct mk_value domain = mk_text(mk_claim_domain(room));
+	struct mk_range *ranges = mk_arena_alloc(mk_store_arena(st), (n + 1) * sizeof *ranges);
+	struct mk_read *reads = mk_arena_alloc(mk_store_arena(st), (n + 1) * sizeof *reads);
 
-	if (s == MK_STORE_NOTFOUND)
-		*out = 0;
+	for (uint32_t k = 0; k < n; k++) {
+		ranges[k] = (struct mk_range){ sizeof *ranges, .limit = most,
+			.equals = of_user(st, users[k]) };
+		reads[k] = (struct mk_read){ MK_READ_COUNT, &occupant_table, &domain, .range = &ranges[k] };
+	}
+	const enum mk_store_status s = mk_read_many(st, reads, n);
+
+	for (uint32_t k = 0; k < n; k++)
+		out[k] = reads[k].count;
 	return mk_store_failure(s);
 }
 
@@ -302,11 +322,8 @@ int rooms_each(struct mk_inst *, struct mk_store *st, struct mk_str domain,
 static struct mk_str title_in(struct mk_inst *i, struct mk_arena *a, const struct mk_row *room)
 {
 	const struct light_conf *c = mk_inst_conf(i);
-	struct mk_elem *config = NULL;
 
-	if (mk_elem_read(a, mk_value_str(&room->v[R_CONFIG]), &config) < 0)
-		config = NULL;
-	return config_value(config_fields(&c->fields), config, "roomname");
+	return config_value(config_fields(&c->fields), config_in(a, room), "roomname");
 }
 
 int rooms_read_titles(struct mk_inst *i, struct mk_store *st, const struct mk_jid *viewer,

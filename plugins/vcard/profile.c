@@ -5,6 +5,7 @@
  */
 #include "vcard.h"
 
+#include <meerkat/batched.h>
 #include <meerkat/rights.h>
 #include <meerkat/running.h>
 #include <meerkat/svc/blocking.h>
@@ -44,18 +45,36 @@ static int is_visible(struct mk_inst *i, struct mk_store *st, const struct mk_ji
 	return w.is_barred ? 0 : mk_blocking_check(i, st, person, viewer, MK_BLOCKING_IQ_IN);
 }
 
+struct list {
+	struct mk_inst *inst;
+	struct mk_store *st;
+	const struct mk_jid *viewer;
+	struct mk_profile *const *profiles;
+};
+
+static int hide_if_barred(void *list, uint32_t k)
+{
+	const struct list *l = list;
+	struct mk_profile *p = l->profiles[k];
+	const int r = p->name != NULL || p->picture != NULL ? is_visible(l->inst, l->st, l->viewer, p->jid)
+							    : 1;
+
+	if (r != 1)
+		p->name = p->picture = NULL;
+	return r;
+}
+
 static int read_profiles(struct mk_inst *i, struct mk_store *st, const struct mk_jid *viewer,
 	struct mk_profile *const *profiles, uint32_t n)
 {
-	int r = store_profiles(st, profiles, n);
+	const struct mk_jid *people[MK_PROFILES_BATCH];
+	const int r = store_profiles(st, profiles, n);
 
-	for (uint32_t k = 0; r >= 0 && k < n; k++) {
-		struct mk_profile *p = profiles[k];
-
-		if ((p->name != NULL || p->picture != NULL) && (r = is_visible(i, st, viewer, p->jid)) != 1)
-			p->name = p->picture = NULL;
-	}
-	return r < 0 ? r : 0;
+	for (uint32_t k = 0; k < n; k++)
+		people[k] = profiles[k]->jid;
+	return r < 0
+		? r
+		: mk_each_batched(st, people, n, hide_if_barred, &(struct list){ i, st, viewer, profiles });
 }
 
 /* ---- her own --------------------------------------------------------------------------------- */
