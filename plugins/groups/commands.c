@@ -128,9 +128,11 @@ static int run_delete(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 		return 0;
 	}
 	for (uint32_t k = 0; r == 0 && k < g.rooms.n; k++)
-		r = group_set_room(i, st, g.id, g.rooms.v[k], false);
-	if (r == 0)
-		r = rooms_update_all(i, st, g.members);
+		if ((r = group_set_room(i, st, g.id, g.rooms.v[k], false)) == 0)
+			r = rooms_take(i, st, g.members, g.rooms.v[k]);
+	/* An earlier attempt may have failed after it had removed the rooms. */
+	if (g.rooms.n == 0)
+		r = rooms_take(i, st, g.members, NULL);
 	return finish(c, r < 0 ? r : group_delete(i, st, g.id));
 }
 
@@ -308,7 +310,8 @@ static int run_remove(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 
 	r = (is_account ? group_set_member : group_set_room)(i, st, g.id, address, false);
 	if (r == 0)
-		r = rooms_update_all(i, st, is_account ? (struct addresses){ &address, 1 } : g.members);
+		r = is_account ? rooms_update_all(i, st, (struct addresses){ &address, 1 })
+			       : rooms_take(i, st, g.members, address);
 	if (r == 0 && !was_in)
 		return mk_cmd_fail(c, -MK_ENOENT, "%s is not in the group '%s'", address, g.id.name);
 	return finish(c, r);

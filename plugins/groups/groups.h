@@ -131,6 +131,8 @@ int rooms_update(struct mk_inst *i, struct mk_store *st, const struct mk_jid *us
 int rooms_update_all(struct mk_inst *i, struct mk_store *st, struct addresses users);
 /* Makes a group's users members of its new room, and updates those who are connected. -MK_ELIMIT. */
 int rooms_give(struct mk_inst *i, struct mk_store *st, struct addresses users, const struct mk_jid *room);
+/* Takes back all that no group gives them any more. address is the room that has just left one, or NULL. */
+int rooms_take(struct mk_inst *i, struct mk_store *st, struct addresses users, const char *address);
 /* Takes back what users got of a destroyed room, without asking it. */
 int rooms_take_back(struct mk_inst *i, struct mk_store *st, struct addresses users,
 	const struct mk_jid *room);

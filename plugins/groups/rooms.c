@@ -5,6 +5,7 @@
  * she leaves, she keeps the affiliations and bookmarks that she had without the group.
  */
 #include <meerkat/append.h>
+#include <meerkat/batched.h>
 #include <meerkat/cursor.h>
 #include <meerkat/region.h>
 #include <meerkat/rights.h>
@@ -211,21 +212,28 @@ static int give_all(const struct update *u, struct addresses rooms)
 	return r;
 }
 
-static int update_user(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+static struct update update_of(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 	const struct mk_jid *destroyed)
 {
 	struct groups all = index_list_for(mk_store_arena(st), user);
 	struct update u = { .inst = i, .st = st, .user = user, .groups.v = all.v, .destroyed = destroyed };
-	int r;
 
-	if (mk_region_is_remote(user))
-		return 0;
 	u.muc = mk_service_get(i, "room-members", 1, &u.muc_inst);
 	u.bookmarks = mk_service_get(i, "bookmarks", 1, &u.bookmarks_inst);
 	for (uint32_t k = 0; k < all.n && destroyed == NULL; k++)
 		if (index_has_member(all.v[k].id, mk_jid_bare(user)))
 			u.groups.v[u.groups.n++] = all.v[k];
-	r = take_back_others(&u);
+	return u;
+}
+
+static int update_user(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+	const struct mk_jid *destroyed)
+{
+	if (mk_region_is_remote(user))
+		return 0;
+	const struct update u = update_of(i, st, user, destroyed);
+	int r = take_back_others(&u);
+
 	for (uint32_t k = 0; k < u.groups.n; k++)
 		r = first_error(r, give_all(&u, u.groups.v[k].rooms));
 	if (r < 0)
@@ -289,44 +297,165 @@ static int give_memberships(struct mk_inst *i, struct mk_store *st, const struct
 	return count != 0 ? muc->set_members(giver, st, room, strangers, count, true) : r;
 }
 
-/* For at most MK_ROOM_MEMBERS_MAX users. If the room has no place for all, it takes them one by one. */
+typedef int some_fn(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
+	const struct mk_jid *const *users, uint32_t n);
+
 static int give_to_some(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
-	struct addresses some)
+	const struct mk_jid *const *users, uint32_t n)
 {
-	struct mk_jid *users[MK_ROOM_MEMBERS_MAX] = { 0 };
-	uint32_t n = 0;
+	int r = give_memberships(i, st, room, users, n);
 
-	for (uint32_t k = 0; k < some.n; k++)
-		if (mk_jid_parsez(some.v[k], &users[n]) == 0 && !mk_region_is_remote(users[n]))
-			n++;
-		else
-			mk_jid_unref(&users[n]);
-	int r = n != 0 ? give_memberships(i, st, room, (const struct mk_jid *const *)users, n) : 0;
-
-	for (uint32_t k = 0; k < n; k++) {
-		if (r == 0 && may_own(i, users[k]))
+	for (uint32_t k = 0; k < n && r == 0; k++)
+		if (may_own(i, users[k]))
 			r = update_user(i, st, users[k], NULL);
-		mk_jid_unref(&users[k]);
+	return r;
+}
+
+/* Calls fn for up to MK_ROOM_MEMBERS_MAX users at a time. If the room has no place for all, or can't take
+ * several, they are updated one by one. */
+static int in_batches(struct mk_inst *i, struct mk_store *st, struct addresses all, const struct mk_jid *room,
+	some_fn *fn)
+{
+	int result = 0;
+
+	for (uint32_t first = 0; first < all.n; first += MK_ROOM_MEMBERS_MAX) {
+		const struct addresses some = { all.v + first,
+			all.n - first < MK_ROOM_MEMBERS_MAX ? all.n - first : MK_ROOM_MEMBERS_MAX };
+		struct mk_jid *users[MK_ROOM_MEMBERS_MAX] = { 0 };
+		uint32_t n = 0;
+
+		for (uint32_t k = 0; k < some.n; k++)
+			if (mk_jid_parsez(some.v[k], &users[n]) == 0 && !mk_region_is_remote(users[n]))
+				n++;
+			else
+				mk_jid_unref(&users[n]);
+		int r = n != 0 ? fn(i, st, room, (const struct mk_jid *const *)users, n) : 0;
+
+		while (n > 0)
+			mk_jid_unref(&users[--n]);
+		if (r == -MK_ELIMIT || r == -MK_EVERSION)
+			r = update_users(i, st, some, NULL);
+		else if (r == -MK_ENOENT)
+			r = 0;
+		if (r < 0 && r != -MK_ELIMIT)
+			return r;
+		result = first_error(result, r);
 	}
-	if (r == -MK_ELIMIT || r == -MK_EVERSION)
-		return update_users(i, st, some, NULL);
-	return r == -MK_ENOENT ? 0 : r;
+	return result;
 }
 
 /* A bookmark takes many writes, and is of no use before a login, which makes it. */
 int rooms_give(struct mk_inst *i, struct mk_store *st, struct addresses users, const struct mk_jid *room)
 {
-	int result = 0;
+	const int r = in_batches(i, st, users, room, give_to_some);
 
-	for (uint32_t k = 0, n; k < users.n; k += n) {
-		n = users.n - k < MK_ROOM_MEMBERS_MAX ? users.n - k : MK_ROOM_MEMBERS_MAX;
-		const int r = give_to_some(i, st, room, (struct addresses){ users.v + k, n });
+	if (r < 0 && r != -MK_ELIMIT)
+		return r;
+	return first_error(r, update_users(i, st, connected_among(i, st, users), NULL));
+}
 
-		if (r < 0 && r != -MK_ELIMIT)
-			return r;
-		result = first_error(result, r);
+/* What a room's removal from a group takes from some users. */
+struct taking {
+	struct mk_inst *inst;
+	struct mk_store *st;
+	const struct mk_jid *room, *const *users;
+	const struct mk_jid *members[MK_ROOM_MEMBERS_MAX], *with_more[MK_ROOM_MEMBERS_MAX];
+	uint32_t members_n, with_more_n;
+	int err;
+};
+
+static int find_given(void *taking, uint32_t k)
+{
+	struct taking *t = taking;
+	MK_SCRATCH(t->st);
+	const struct update u = update_of(t->inst, t->st, t->users[k], NULL);
+	const struct mk_value owner[] = { mk_text(mk_jid_domain(u.user)), mk_text(mk_jid_local(u.user)) };
+	struct mk_cursor c = { .table = &given_table, .partition = owner, .first_page = 100 };
+	bool has_more = false;
+
+	MK_EACH_ROW(row, t->st, &c) {
+		const struct mk_str room = mk_value_str(&row->v[C_ROOM]);
+
+		if (stays(&u, room))
+			continue;
+		if (t->room != NULL && mk_str_eq(room, mk_jid_bare(t->room)) &&
+			row->v[C_WHAT].as.i == GIVEN_MEMBERSHIP)
+			t->members[t->members_n++] = u.user;
+		else
+			has_more = true;
 	}
-	return first_error(result, update_users(i, st, connected_among(i, st, users), NULL));
+	if (has_more)
+		t->with_more[t->with_more_n++] = u.user;
+	return c.status == MK_STORE_OK ? 0 : -MK_EAGAIN;
+}
+
+static void note_failure(struct mk_store *, const struct mk_write *, uint32_t, enum mk_store_status s,
+	void *taking)
+{
+	if (s != MK_STORE_OK)
+		((struct taking *)taking)->err = -MK_EAGAIN;
+}
+
+static int forget_membership(void *taking, uint32_t k)
+{
+	struct taking *t = taking;
+	const struct mk_value *key = record_row(t->st, t->members[k], t->room, GIVEN_MEMBERSHIP, NULL);
+
+	mk_batch_later(t->st, &(struct mk_write){ MK_WRITE_DELETE, &given_table, key, MK_ANY }, 1,
+		note_failure, t);
+	return t->err;
+}
+
+/* As take_back() does for one user. */
+static int take_memberships(struct taking *t)
+{
+	struct mk_inst *giver;
+	const struct mk_room_members_svc *muc = mk_service_get(t->inst, "room-members", 1, &giver);
+	enum mk_room_standing standings[MK_ROOM_MEMBERS_MAX];
+	const struct mk_jid *leaving[MK_ROOM_MEMBERS_MAX];
+	uint32_t n = 0;
+
+	if (muc == NULL || muc->standings == NULL || muc->set_members == NULL)
+		return -MK_EVERSION;
+	int r = muc->standings(giver, t->st, t->room, t->members, t->members_n, standings);
+
+	for (uint32_t k = 0; k < t->members_n && r == 0; k++)
+		if (standings[k] == MK_ROOM_MEMBER)
+			leaving[n++] = t->members[k];
+	if (n != 0)
+		r = muc->set_members(giver, t->st, t->room, leaving, n, false);
+	if (r == 0 || r == -MK_ENOENT)
+		r = mk_each_batched(t->st, t->members, t->members_n, forget_membership, t);
+	return first_error(r, t->err);
+}
+
+static int take_from_some(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
+	const struct mk_jid *const *users, uint32_t n)
+{
+	MK_SCRATCH(st);
+	struct taking t = { i, st, room, users, .err = 0 };
+	int r = mk_each_batched(st, users, n, find_given, &t);
+
+	if (r == 0 && t.members_n != 0)
+		r = take_memberships(&t);
+	for (uint32_t k = 0; k < t.with_more_n && r == 0; k++) {
+		MK_SCRATCH(st);
+
+		r = update_user(i, st, t.with_more[k], NULL);
+	}
+	return r;
+}
+
+int rooms_take(struct mk_inst *i, struct mk_store *st, struct addresses users, const char *address)
+{
+	struct mk_jid *room = NULL;
+
+	if (address != NULL)
+		mk_jid_parsez(address, &room);
+	const int r = in_batches(i, st, users, room, take_from_some);
+
+	mk_jid_unref(&room);
+	return r;
 }
 
 int rooms_take_back(struct mk_inst *i, struct mk_store *st, struct addresses users, const struct mk_jid *room)

@@ -65,8 +65,31 @@ def test_a_room_that_is_added_to_a_group(make_server, connect):
     c = connect(mk.Account("u000", DOMAIN, PASSWORD), server=s)
     bookmarks = Node(c.bare, "urn:xmpp:bookmarks:1").items(c)
     assert [e.get("id") for e in bookmarks.iterfind(".//{*}item")] == [HALL.jid]
-    s.command("group remove", **ALL, jid=HALL.jid)
+    assert calls(s, lambda: s.command("group remove", **ALL, jid=HALL.jid)) <= 60
     assert affiliations(s) == others
+    assert not list(Node(c.bare, "urn:xmpp:bookmarks:1").items(c).iterfind(".//{*}item"))
+    assert "group_given" not in str(s.command("storage export", jid=everybody[7])["rows"])
+
+
+@pytest.mark.simulated(only=True)
+def test_the_messages_to_a_rooms_new_members(make_server):
+    s = with_accounts(make_server, 230)
+    s.command("group create", **ALL, everybody=True)
+    s.command("muc create", room=HALL.jid, owner=users(2)[1])
+    assert calls(s, lambda: s.command("group add", **ALL, jid=HALL.jid)) <= 150
+    assert HALL.jid in str(s.command("storage export", jid=users(8)[7])["rows"])
+
+
+@pytest.mark.simulated(only=True)
+def test_the_removal_of_an_account_whose_texts_others_share(make_server, connect):
+    s = with_accounts(make_server, 230)
+    sender, *recipients = users(230)
+    c = connect(mk.Account("u000", DOMAIN, PASSWORD), server=s)
+    c.send("".join("<message type='chat' to='%s'><body>for %s</body></message>" % (r, r) for r in recipients))
+    time.sleep(70)
+    assert calls(s, lambda: s.command("account unregister", jid=sender), "get|write") <= 100
+    for r in recipients[::38]:
+        assert "for " + r in str(s.ctl_json("mam", "messages", r))
 
 
 def test_a_room_that_has_no_place_for_the_whole_group(make_server):
