@@ -479,7 +479,7 @@ static void merge_written(struct mk_store *st, const struct mk_write *x, uint32_
 static enum mk_store_status write_merge(const struct work *w, const struct mk_rows *news,
 	const struct mk_row *owner, struct merge *later)
 {
-	struct merge now = { w->account, MK_STORE_OK };
+	struct merge now = { .account = w->account };
 	uint32_t n;
 	const struct mk_write *x = writes_of(w, news, owner, &n);
 
@@ -534,7 +534,7 @@ static enum mk_store_status merge_page(struct mk_store *st, struct settling *x, 
 {
 	const struct wish *wish = news->more ? NULL : x->wish;
 	/* A room's retraction makes all its members merge. The archive may still lack a missed one. */
-	const bool is_lazy = x->later != NULL || (wish != NULL && wish->delta != NULL);
+	const bool is_lazy = x->later != NULL ? !x->later->must_recount : wish != NULL && wish->delta != NULL;
 	struct work w = { .st = st, .account = x->account };
 	enum mk_store_status s = MK_STORE_OK;
 	struct talk *t = NULL, *wished = NULL;

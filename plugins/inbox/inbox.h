@@ -147,8 +147,13 @@ struct wish {
  */
 enum mk_store_status settle(struct mk_store *st, const struct mk_jid *account,
 	const struct wish *w, struct entry *out, struct entry **left, uint32_t *left_n);
-/* The same as the end of a batched job. It leaves the last write to mk_batch_later, which sets m->status. */
-struct merge { const struct mk_jid *account; enum mk_store_status status; };
+/* The same as the end of a batched job. It leaves the last write to mk_batch_later, which sets m->status.
+ * Unless must_recount, it leaves asking the archive to a later merge. */
+struct merge {
+	const struct mk_jid *account;
+	enum mk_store_status status;
+	bool must_recount;
+};
 enum mk_store_status settle_later(struct mk_store *st, struct merge *m, struct entry **left,
 	uint32_t *left_n);
 

@@ -5,6 +5,7 @@
  * limits are applied when a user reads the inbox, and each hour by a walk that merges the deltas of
  * users who never read theirs. For inboxes without deltas, the archive calls copies.c. In jobs.
  */
+#include <meerkat/batched.h>
 #include <meerkat/cursor.h>
 #include <meerkat/move.h>
 #include <meerkat/region.h>
@@ -63,10 +64,16 @@ static int measure(struct mk_inst *i, struct mk_store *st, const struct mk_jid *
 static const struct mk_quota quota = { .size = sizeof quota, .name = "conversations",
 	.what = "conversations in the inbox", .count_setting = "max_conversations", .measure = measure };
 
+/* -1: none. */
+static int64_t limit_of(struct mk_inst *i, const struct mk_value *owner)
+{
+	return mk_domain_keeps_all(mk_value_str(&owner[0])) ? -1 : mk_quota_limit(i, &quota).count;
+}
+
 /* Those in the bin go first, then the oldest. */
 static enum mk_store_status drop_surplus(struct mk_inst *i, struct mk_store *st, const struct mk_value *owner)
 {
-	int64_t limit = mk_domain_keeps_all(mk_value_str(&owner[0])) ? -1 : mk_quota_limit(i, &quota).count;
+	int64_t limit = limit_of(i, owner);
 	const struct mk_table *t = &inbox_bin;
 	uint64_t n = 0, gone;
 	enum mk_store_status s = limit >= 0 ? count(st, owner, &n) : MK_STORE_OK;
@@ -109,43 +116,96 @@ static void walk_move(struct walk *w, const struct mk_value *owner)
 	w->user = owner != NULL ? mk_strndup(owner[1].as.b.p, owner[1].as.b.n) : NULL;
 }
 
-/* v: the owner's oldest row. An inbox that fails is left for the next round. */
-static void visit(struct mk_inst *i, struct mk_store *st, const struct mk_value *v)
-{
-	struct mk_jid *account;
+/* The inboxes of one step, which share their storage calls. */
+struct inboxes {
+	struct mk_inst *inst;
+	struct mk_store *st;
+	int64_t expired; /* the last id that retention covers; 0: none */
+	uint32_t n;
+	struct mk_jid *accounts[OWNERS];
+	struct merge merges[OWNERS];
+	bool is_done[OWNERS];
+};
 
-	if (mk_jid_make(mk_value_str(&v[1]), mk_value_str(&v[0]), MK_STR_NONE, &account) < 0)
-		return;
-	/* Otherwise its rows are being copied or erased. */
-	if (mk_streq(mk_domain_type(account), mk_inst_type(i)) && !mk_account_is_moving(account) &&
-	    !mk_region_is_remote(account))
-		settle_within_limits(i, st, account);
-	mk_jid_unref(&account);
+/* Otherwise its rows are being copied or erased. */
+static bool is_here(struct mk_inst *i, const struct mk_jid *account)
+{
+	return mk_streq(mk_domain_type(account), mk_inst_type(i)) && !mk_account_is_moving(account) &&
+		!mk_region_is_remote(account);
+}
+
+static int merge_one(void *inboxes, uint32_t k)
+{
+	struct inboxes *x = inboxes;
+	struct merge *m = &x->merges[k];
+	MK_SCRATCH(x->st);
+
+	*m = (struct merge){ x->accounts[k], MK_STORE_OK, true };
+	if (!is_here(x->inst, m->account) || settle_later(x->st, m, NULL, NULL) != MK_STORE_OK)
+		m->status = MK_STORE_RETRY;
+	return 0;
+}
+
+/* A shared count may be too old to delete by. */
+static int check_one(void *inboxes, uint32_t k)
+{
+	struct inboxes *x = inboxes;
+	const struct mk_jid *account = x->accounts[k];
+	const struct mk_value owner[] = { mk_text(mk_jid_domain(account)), mk_text(mk_jid_local(account)) };
+	const int64_t limit = limit_of(x->inst, owner);
+	uint64_t n = 0;
+	MK_SCRATCH(x->st);
+
+	x->is_done[k] = x->merges[k].status == MK_STORE_OK &&
+		(x->expired == 0 || copies_expire(x->inst, x->st, owner, x->expired) == MK_STORE_OK) &&
+		(limit < 0 || (count(x->st, owner, &n) == MK_STORE_OK && n <= (uint64_t)limit));
+	return 0;
+}
+
+/* An inbox that fails is left for the next round. */
+static void visit(struct inboxes *x)
+{
+	mk_each_batched(x->st, (const struct mk_jid *const *)x->accounts, x->n, merge_one, x);
+	mk_each_batched(x->st, (const struct mk_jid *const *)x->accounts, x->n, check_one, x);
+	for (uint32_t k = 0; k < x->n; k++) {
+		MK_SCRATCH(x->st);
+
+		if (!x->is_done[k] && is_here(x->inst, x->accounts[k]))
+			settle_within_limits(x->inst, x->st, x->accounts[k]);
+		mk_jid_unref(&x->accounts[k]);
+	}
 }
 
 static void step(struct mk_inst *i, struct mk_store *st)
 {
 	struct walk *w = mk_inst_data(i);
-	struct mk_rows rows;
 
 	if (mk_now_usec() < w->next && retention_of(i) == w->retention)
 		return;
 	w->next = 0;
 	w->retention = retention_of(i);
-	for (int k = 0; k < OWNERS; k++) {
-		MK_SCRATCH(st);
-		const struct mk_value after[] = { mk_textz(w->domain), mk_textz(w->user), mk_int(INT64_MAX) };
+	const struct mk_value after[] = { mk_text(mk_str_copy(mk_store_arena(st), mk_strz(w->domain))),
+		mk_text(mk_str_copy(mk_store_arena(st), mk_strz(w->user))), mk_int(INT64_MAX) };
+	struct mk_cursor c = { .table = &inbox_news,
+		.after = w->domain != NULL ? after : NULL,
+		.first_of_partitions = true };
+	struct inboxes x = { i, st, w->retention != 0 ? mk_retention_uid(w->retention) - 1 : 0, .n = 0 };
+	uint32_t seen = 0;
 
-		if (mk_scan(st, &inbox_news, MK_STR_NONE, w->domain != NULL ? after : NULL, 1, &rows) !=
-		    MK_STORE_OK)
-			return;
-		if (rows.n != 0)
-			visit(i, st, rows.row[0].v);
-		walk_move(w, rows.n != 0 ? rows.row[0].v : NULL);
-		if (rows.n == 0) {
-			w->next = mk_now_usec() + PAUSE_MS * INT64_C(1000);
-			return;
-		}
+	MK_EACH_ROW(row, st, &c) {
+		struct mk_jid *account = account_of(row->v);
+
+		if (account != NULL && is_here(i, account))
+			x.accounts[x.n++] = mk_jid_ref(account);
+		mk_jid_unref(&account);
+		walk_move(w, row->v);
+		if (++seen == OWNERS)
+			break;
+	}
+	visit(&x);
+	if (seen < OWNERS && c.status == MK_STORE_OK) {
+		walk_move(w, NULL);
+		w->next = mk_now_usec() + PAUSE_MS * INT64_C(1000);
 	}
 }
 

@@ -99,6 +99,15 @@ def test_a_deletion(team):
     assert (entry.words, entry.unread) == ("stays", 1)
 
 
+def test_the_hourly_walk_over_the_inboxes(make_server, connect):
+    team = Team(make_server({"storage": {"default": "sqlite"}}), connect, members=90)
+    team.say("hello")
+    assert team.cost(lambda: (sim.skip(3600), time.sleep(15))) < 8 * 90
+    for member in team.members[::20]:
+        rows = str(team.s.command("storage export", jid=member.jid)["rows"])
+        assert "inbox_entry" in rows and "inbox_news" not in rows
+
+
 def test_a_deletion_that_names_a_correction(team):
     team.say("first")
     named = team.say("second", corrects("first"))
