@@ -66,6 +66,9 @@ bool arg_has_fields(const struct mk_json *arg);
  * asks for a rebuild, since plugins may have been added. The caller owns data. */
 typedef void table_fn(struct mk_inst *i, const struct table *t, void *data);
 void table_with(struct mk_inst *i, bool is_new, table_fn *fn, void *data);
+/* Keeps it beyond that call. */
+const struct table *table_ref(const struct table *t);
+void table_unref(const struct table *t);
 void table_forget(void);
 
 /* ---- shapes.c ---------------------------------------------------------------------------- */
@@ -90,7 +93,7 @@ struct mk_str api_problem(struct mk_arena *a, int status, const char *code, cons
 void on_login(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r, struct mk_store *st);
 void on_rest(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r);
 /* is_for_chat: only the routes that a chat app needs. */
-struct mk_str openapi_write(struct mk_arena *a, const struct table *t, bool is_for_chat);
+void openapi_answer(struct mk_inst *i, const struct call *c, const struct table *t, bool is_for_chat);
 /* Parses a request's body, which must be a JSON object. Returns NULL, or what is wrong with it. */
 const char *api_read_object(struct mk_arena *a, struct mk_str body, struct mk_json **out);
 void on_domain(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r);

@@ -411,7 +411,7 @@ static const char components[] = "{\"securitySchemes\":{"
 	"\"responses\":{\"Problem\":{\"description\":\"Why it was not done.\",\"content\":{"
 	"\"application/problem+json\":{\"schema\":{\"$ref\":\"" PROBLEM_SCHEMA "\"}}}}}}";
 
-struct mk_str openapi_write(struct mk_arena *a, const struct table *t, bool is_for_chat)
+static struct mk_str openapi_write(struct mk_arena *a, const struct table *t, bool is_for_chat)
 {
 	struct mk_json *o = mk_json_object(), *info, *security, *paths, *shared = NULL;
 
@@ -434,4 +434,38 @@ struct mk_str openapi_write(struct mk_arena *a, const struct table *t, bool is_f
 		if (!is_for_chat || is_for_apps(&t->route[k]))
 			add_operation(a, paths, member(shared, "schemas"), &t->route[k]);
 	return json_finish(a, &o);
+}
+
+/* The description is too large to be written on a worker. */
+struct writing {
+	const struct call *call;
+	const struct table *table;
+	bool is_for_chat;
+	struct mk_arena *arena;
+	struct mk_str text;
+};
+
+static void write_in_job(struct mk_inst *, struct mk_store *, void *writing)
+{
+	struct writing *w = writing;
+
+	w->text = openapi_write(w->arena, w->table, w->is_for_chat);
+}
+
+static void answer_written(struct mk_inst *, void *writing)
+{
+	struct writing *w = writing;
+
+	api_answer(w->call, w->text.n != 0 ? 200 : 503, API_JSON, w->text);
+	table_unref(w->table);
+	mk_arena_free(&w->arena);
+	mk_free(w);
+}
+
+void openapi_answer(struct mk_inst *i, const struct call *c, const struct table *t, bool is_for_chat)
+{
+	struct writing *w = mk_alloc(sizeof *w);
+
+	*w = (struct writing){ c, table_ref(t), is_for_chat, mk_arena_new(), MK_STR_NONE };
+	mk_job(i, write_in_job, answer_written, w);
 }

@@ -455,7 +455,7 @@ static void with_table(struct mk_inst *i, const struct table *t, void *data)
 
 	if (x->n == 1 && (is_for_chat || mk_str_eqz(x->segment[0], "openapi.json")) &&
 	    method == MK_HTTP_GET) {
-		api_answer(&x->c, 200, API_JSON, openapi_write(x->c.arena, t, is_for_chat));
+		openapi_answer(i, &x->c, t, is_for_chat);
 		return;
 	}
 	x->route = find(x, t, method, &methods);

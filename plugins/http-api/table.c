@@ -13,7 +13,7 @@
 #define TOO_YOUNG 1000000              /* usec: the minimum time between rebuilds */
 
 struct counted {
-	struct table t;
+	struct table t;                /* first                                 */
 	_Atomic uint32_t refs;
 	mk_usec since;
 	struct mk_json *commands;
@@ -54,6 +54,22 @@ static void replace(struct counted *with)
 	current = with;
 	pthread_mutex_unlock(&lock);
 	release(old);
+}
+
+static struct counted *counted_of(const struct table *t)
+{
+	return (struct counted *)(uintptr_t)t;
+}
+
+const struct table *table_ref(const struct table *t)
+{
+	atomic_fetch_add(&counted_of(t)->refs, 1);
+	return t;
+}
+
+void table_unref(const struct table *t)
+{
+	release(counted_of(t));
 }
 
 void table_forget(void) { replace(NULL); }
