@@ -12,7 +12,7 @@
 #include "store/page.h"
 #include "base/ban.h"
 
-#define SHARED_MAX 32
+#define SHARED_MAX 96
 #define UNUSED_MAX 2 /* reads of one kind that no other job wanted, because each has a range of its own */
 
 struct shared_read {

@@ -17,6 +17,7 @@
 #define OWNERS   100                   /* in a step of the walk                 */
 #define STEP_MS  (5 * 1000)
 #define PAUSE_MS (60 * 60 * 1000)
+#define FRESH_MS (10 * 60 * 1000)      /* younger doubts are left to the user's next read */
 
 struct walk {
 	char *domain, *user;           /* the last owner that is done, or NULL  */
@@ -140,7 +141,6 @@ static int merge_one(void *inboxes, uint32_t k)
 	struct merge *m = &x->merges[k];
 	MK_SCRATCH(x->st);
 
-	*m = (struct merge){ x->accounts[k], MK_STORE_OK, true };
 	if (!is_here(x->inst, m->account) || settle_later(x->st, m, NULL, NULL) != MK_STORE_OK)
 		m->status = MK_STORE_RETRY;
 	return 0;
@@ -195,8 +195,11 @@ static void step(struct mk_inst *i, struct mk_store *st)
 	MK_EACH_ROW(row, st, &c) {
 		struct mk_jid *account = account_of(row->v);
 
-		if (account != NULL && is_here(i, account))
+		if (account != NULL && is_here(i, account)) {
+			x.merges[x.n] = (struct merge){ account, MK_STORE_OK,
+				mk_uid_wall_ms(row->v[NEWS_ID].as.i) < mk_wall_ms() - FRESH_MS };
 			x.accounts[x.n++] = mk_jid_ref(account);
+		}
 		mk_jid_unref(&account);
 		walk_move(w, row->v);
 		if (++seen == OWNERS)
