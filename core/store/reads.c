@@ -132,7 +132,7 @@ bool mk_read_ahead(struct mk_store *st, const struct mk_read *read)
 	struct mk_range range;
 	struct mk_read r;
 
-	if (i == NULL || !mk_backend_reads_many(i->backend->be) ||
+	if (i == NULL || !mk_backend_reads_many(i->backend->be) || !(i->backend->be->caps & MK_CAP_SHARED) ||
 	    (ahead != NULL && (ahead->n == AHEAD_MAX || ahead->backend != i->backend)))
 		return false;
 	if (mk_read_check(st, read, &range) != MK_STORE_OK)

@@ -171,6 +171,29 @@ enum mk_store_status op_count(struct mk_backend_conn *c, const struct mk_table *
 	return status;
 }
 
+/* In one transaction, as op_get_many. That also keeps the page cache, which another's commit would empty. */
+enum mk_store_status op_read_many(struct mk_backend_conn *c, struct mk_read *reads, uint32_t n,
+	struct mk_arena *a)
+{
+	enum mk_store_status s = status_of(c, conn_exec_kept(c, &c->begin, "BEGIN"));
+
+	for (struct mk_read *r = reads; s == MK_STORE_OK && r < reads + n; r++)
+		if (r->op == MK_READ_QUERY) {
+			s = op_query(c, r->table, r->key, r->range, a, &r->rows);
+		} else if (r->op == MK_READ_COUNT) {
+			s = op_count(c, r->table, r->key, r->range, &r->count);
+		} else {
+			struct mk_row *row = mk_arena_alloc(a, sizeof *row);
+
+			s = op_get(c, r->table, r->key, a, row);
+			r->rows = (struct mk_rows){ .row = row, .n = s == MK_STORE_OK };
+			s = s == MK_STORE_NOTFOUND ? MK_STORE_OK : s;
+		}
+	const int rc = sqlite3_get_autocommit(c->h) ? SQLITE_OK : conn_exec_kept(c, &c->commit, "COMMIT");
+
+	return s == MK_STORE_OK ? status_of(c, rc) : s;
+}
+
 enum mk_store_status op_scan(struct mk_backend_conn *c, const struct mk_table *t,
 	struct mk_str domain, const struct mk_value *after, uint32_t limit, struct mk_arena *a,
 	struct mk_rows *out)

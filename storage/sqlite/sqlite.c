@@ -219,7 +219,7 @@ static const struct mk_backend backend = {
 	.get = op_get, .query = op_query, .count = op_count,
 	.delete_range = op_delete_range, .add = op_add, .write = op_write,
 	.append = op_append, .scan = op_scan, .drop_domain = op_drop_domain, .ping = op_ping,
-	.get_many = op_get_many,
+	.get_many = op_get_many, .read_many = op_read_many,
 	.snapshot_begin = op_snapshot_begin, .snapshot_end = op_snapshot_end,
 	.tables = op_tables, .dump = op_dump, .add_checksums = admin_add_checksums,
 	.scan_where = op_scan_where,
