@@ -12,7 +12,7 @@
 #include "store/page.h"
 #include "base/ban.h"
 
-#define SHARED_MAX 96
+#define SHARED_MAX 64
 #define UNUSED_MAX 2 /* reads of one kind that no other job wanted, because each has a range of its own */
 
 struct shared_read {
@@ -21,7 +21,7 @@ struct shared_read {
 	uint32_t first, n; /* jobs */
 	uint64_t durable;  /* append_durable before the read */
 	uint64_t forgets;
-	bool is_used;           /* by another job than the first */
+	bool is_used;           /* by another job than the first, or outdated before that */
 	struct mk_arena *arena; /* of reads; NULL: it is dropped */
 	struct mk_read *reads;
 };
@@ -89,9 +89,14 @@ void mk_batched_reads_note_call(bool is_read)
 
 void mk_batched_reads_wait(const struct mk_store_backend *b, uint64_t mark)
 {
-	for (uint32_t k = 0; sharing != NULL && k < sharing->n; k++)
-		if (sharing->shared[k].info->backend == b && sharing->shared[k].durable < mark)
-			drop(&sharing->shared[k]);
+	for (uint32_t k = 0; sharing != NULL && k < sharing->n; k++) {
+		struct shared_read *s = &sharing->shared[k];
+
+		if (s->info->backend == b && s->durable < mark && s->arena != NULL) {
+			drop(s);
+			s->is_used = true;
+		}
+	}
 }
 
 void mk_batched_reads_forget(void)
