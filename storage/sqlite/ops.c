@@ -1,9 +1,8 @@
 /*
  * sqlite/ops.c - the operations of meerkat/backend.h
  *
- * Reads use the job thread's own connection and see the last commit. Writes
- * are requests to the writer; what they give back is filled in there, while
- * the caller waits.
+ * Reads see the last commit. They use the job thread's own connection, but small ones may borrow the writer.
+ * Writes are requests to the writer; what they give back is filled in there, while the caller waits.
  */
 #include "damage.h"
 
@@ -13,11 +12,12 @@
 
 #define RUN 4                          /* keys for which walking is tried       */
 #define FAR 4                          /* rows between two of them: too many    */
+#define FEW 8                          /* rows that a borrowed writer reads     */
 #define ERASE_PART 1024                /* rows at most, on a full disk          */
 
 /* ---- reading --------------------------------------------------------------------- */
 
-enum mk_store_status op_get(struct mk_backend_conn *c, const struct mk_table *t,
+static enum mk_store_status get(struct mk_backend_conn *c, const struct mk_table *t,
 	const struct mk_value *key, struct mk_arena *a, struct mk_row *out)
 {
 	struct sql_shape s = sql_measure(t);
@@ -36,6 +36,16 @@ enum mk_store_status op_get(struct mk_backend_conn *c, const struct mk_table *t,
 	}
 	sqlite3_reset(stmt);
 	return status;
+}
+
+enum mk_store_status op_get(struct mk_backend_conn *c, const struct mk_table *t,
+	const struct mk_value *key, struct mk_arena *a, struct mk_row *out)
+{
+	struct mk_backend_conn *reader = reader_borrow(c);
+	const enum mk_store_status s = get(reader, t, key, a, out);
+
+	reader_return(reader);
+	return s;
 }
 
 /*
@@ -90,7 +100,7 @@ enum mk_store_status op_get_many(struct mk_backend_conn *c, const struct mk_tabl
 			i += done;
 			continue;
 		}
-		s = op_get(c, t, keys[i], a, &out[i]);
+		s = get(c, t, keys[i], a, &out[i]);
 		if (s == MK_STORE_NOTFOUND)
 			s = MK_STORE_OK;
 		alone--;
@@ -119,26 +129,68 @@ static enum mk_store_status rows_read(struct mk_backend_conn *c, sqlite3_stmt *s
 	return MK_STORE_OK;
 }
 
+/* Runs a query or a count. */
+static enum mk_store_status range_read(struct mk_backend_conn *c, struct mk_read *r, struct mk_arena *a)
+{
+	const bool is_query = r->op == MK_READ_QUERY;
+	enum mk_store_status status = r->range->search != NULL ? search_rows(c, r, a) : MK_STORE_NOTFOUND;
+
+	if (status != MK_STORE_NOTFOUND)
+		return status;
+	char *words = fts5_words(r->range);
+	struct sql_call q;
+
+	call_range(&q, r->table, is_query ? STMT_ROWS : STMT_COUNT, r->key, r->range, words,
+		(int64_t)r->range->limit + is_query);
+	q.bits |= search_bits(c, r->table, words);
+	sqlite3_stmt *stmt = stmt_call(c, r->table, &q);
+	if (stmt == NULL) {
+		status = status_of(c, sqlite3_extended_errcode(c->h));
+	} else if (is_query) {
+		status = rows_read(c, stmt, r->table, r->range->limit, a, &r->rows);
+	} else {
+		int rc = sqlite3_step(stmt);
+		status = status_of(c, rc);
+		if (rc == SQLITE_ROW)
+			r->count = (uint64_t)sqlite3_column_int64(stmt, 0);
+		sqlite3_reset(stmt);
+	}
+	mk_free(words);
+	return status;
+}
+
+/* Most ranges have few rows. Only a filter or a search can take long to find that out. */
+static enum mk_store_status range_read_few_first(struct mk_backend_conn *c, struct mk_read *r,
+	struct mk_arena *a)
+{
+	struct mk_range few = *r->range;
+	struct mk_read tried = *r;
+	struct mk_backend_conn *reader = few.equals == NULL && few.search == NULL ? reader_borrow(c) : c;
+
+	if (reader != c) {
+		few.limit = few.limit != 0 && few.limit < FEW ? few.limit : FEW;
+		tried.range = &few;
+		const enum mk_store_status s = range_read(reader, &tried, a);
+
+		reader_return(reader);
+		r->rows = tried.rows;
+		r->count = tried.count;
+		if (s != MK_STORE_OK || few.limit == r->range->limit || (!r->rows.more && r->count < FEW))
+			return s;
+	}
+	c->commits_seen = c->db->commits;
+	return range_read(c, r, a);
+}
+
 enum mk_store_status op_query(struct mk_backend_conn *c, const struct mk_table *t,
 	const struct mk_value *partition, const struct mk_range *r, struct mk_arena *a,
 	struct mk_rows *out)
 {
 	struct mk_read read = { .op = MK_READ_QUERY, .table = t, .key = partition, .range = r };
-	enum mk_store_status status = r->search != NULL ? search_rows(c, &read, a) : MK_STORE_NOTFOUND;
+	const enum mk_store_status status = range_read_few_first(c, &read, a);
 
 	if (status == MK_STORE_OK)
 		*out = read.rows;
-	if (status != MK_STORE_NOTFOUND)
-		return status;
-	char *words = fts5_words(r);
-	struct sql_call q;
-
-	call_range(&q, t, STMT_ROWS, partition, r, words, (int64_t)r->limit + 1);
-	q.bits |= search_bits(c, t, words);
-	sqlite3_stmt *stmt = stmt_call(c, t, &q);
-	status = stmt != NULL ? rows_read(c, stmt, t, r->limit, a, out)
-		: status_of(c, sqlite3_extended_errcode(c->h));
-	mk_free(words);
 	return status;
 }
 
@@ -146,28 +198,10 @@ enum mk_store_status op_count(struct mk_backend_conn *c, const struct mk_table *
 	const struct mk_value *partition, const struct mk_range *r, uint64_t *out)
 {
 	struct mk_read read = { .op = MK_READ_COUNT, .table = t, .key = partition, .range = r };
-	enum mk_store_status status = r->search != NULL ? search_rows(c, &read, NULL) : MK_STORE_NOTFOUND;
+	const enum mk_store_status status = range_read_few_first(c, &read, NULL);
 
 	if (status == MK_STORE_OK)
 		*out = read.count;
-	if (status != MK_STORE_NOTFOUND)
-		return status;
-	char *words = fts5_words(r);
-	struct sql_call q;
-
-	call_range(&q, t, STMT_COUNT, partition, r, words, r->limit);
-	q.bits |= search_bits(c, t, words);
-	sqlite3_stmt *stmt = stmt_call(c, t, &q);
-	if (stmt == NULL) {
-		status = status_of(c, sqlite3_extended_errcode(c->h));
-	} else {
-		int rc = sqlite3_step(stmt);
-		status = status_of(c, rc);
-		if (rc == SQLITE_ROW)
-			*out = (uint64_t)sqlite3_column_int64(stmt, 0);
-		sqlite3_reset(stmt);
-	}
-	mk_free(words);
 	return status;
 }
 

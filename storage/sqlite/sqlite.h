@@ -2,7 +2,7 @@
  * sqlite/sqlite.h - inside of the SQLite backend
  *
  * A database has a connection per job thread, for reading, and one writer,
- * which whoever leads the waiting writes uses (writer.c).
+ * which whoever leads the waiting writes uses (writer.c). Small reads borrow it.
  */
 #ifndef SQLITE_SQLITE_H
 #define SQLITE_SQLITE_H
@@ -28,7 +28,7 @@ struct sqlite_conf {
 extern const struct sql_dialect sqlite_dialect;
 
 /* Prepared statements of a connection, by what they are made from. */
-#define STMT_SLOTS 256
+#define STMT_SLOTS 512
 struct stmt {
 	const struct mk_table *table;
 	uint32_t kind, bits, columns;  /* see sql_stmt                          */
@@ -53,6 +53,7 @@ struct mk_backend_conn {
 	const struct place *appended, *appended_end;   /* what ROWS_TABLE has   */
 	bool met_damage, met_full;     /* set by status_of                      */
 	struct { int64_t page_size; unsigned commits; } wal;   /* of checkpoint.c */
+	uint64_t commits_seen;         /* db->commits at its last read          */
 	struct dump *dump;             /* during a snapshot                     */
 };
 
@@ -97,6 +98,7 @@ struct mk_backend_db {
 	pthread_mutex_t lock;          /* of the waiting requests               */
 	struct request *first, **last;
 	bool is_led;
+	_Atomic uint64_t commits;
 	struct mk_backend_conn writer; /* of the request that leads             */
 	_Atomic mk_usec complained;    /* last time a failure was logged        */
 	_Atomic mk_usec reported_damage, reported_aside, reported_repair;      /* the same, of damage.c */
@@ -146,6 +148,13 @@ enum mk_store_status status_of(struct mk_backend_conn *c, int rc);
 enum mk_store_status write_submit(struct mk_backend_conn *c, struct request *r);
 /* The same for a thread that has no connection. */
 enum mk_store_status write_submit_alone(struct mk_backend_db *db, struct request *r);
+/*
+ * A commit empties the cache of each connection but the writer. So this returns the writer if it is idle and
+ * has committed since c last read, and otherwise c. Only for a read of a few rows, since writes wait until
+ * reader_return.
+ */
+struct mk_backend_conn *reader_borrow(struct mk_backend_conn *c);
+void reader_return(struct mk_backend_conn *borrowed);
 
 /* ---- checkpoint.c ---------------------------------------------------------- */
 

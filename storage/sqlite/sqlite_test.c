@@ -4,6 +4,7 @@
  * The operations are proven by storage/suite.
  */
 #include <errno.h>
+#include <fcntl.h>
 #include <ftw.h>
 #include <pthread.h>
 #include <setjmp.h>
@@ -531,6 +532,104 @@ static void test_few_large_commits_share_a_checkpoint(void **state)
 	assert_in_range(wal_size(), 60 << 20, 65 << 20);
 }
 
+/* name: syscr or syscw. A call of this function makes one read. */
+static long system_calls(const char *name)
+{
+	char text[512] = "";
+	const int fd = open("/proc/thread-self/io", O_RDONLY);
+
+	if (fd < 0)
+		skip();
+	assert_true(read(fd, text, sizeof text - 1) > 0);
+	close(fd);
+	return strtol(strstr(text, name) + strlen("syscr:"), NULL, 10);
+}
+
+static void test_a_small_transaction_is_one_write(void **)
+{
+	open_or_fail();
+	assert_int_equal(put(1, 10), MK_STORE_OK);
+	const long before = system_calls("syscw");
+
+	assert_int_equal(put(1, 10), MK_STORE_OK);
+	assert_int_equal(system_calls("syscw") - before, 1);
+}
+
+static void test_a_small_read_after_a_commit_reads_no_page(void **)
+{
+	const struct mk_value key[] = { mk_textz("d"), mk_textz("u"), mk_int(1) };
+	struct mk_rows rows;
+	struct mk_row row;
+
+	open_or_fail();
+	assert_int_equal(count(), 0);
+	assert_int_equal(put(1, 10), MK_STORE_OK);
+	const long before = system_calls("syscr");
+
+	assert_int_equal(mk_get(st, &notes, key, &row), MK_STORE_OK);
+	assert_int_equal(mk_query(st, &notes, key, NULL, &rows), MK_STORE_OK);
+	assert_int_equal(count(), 1);
+	assert_int_equal(system_calls("syscr") - before, 1);
+}
+
+static void test_a_range_of_any_size_is_whole_after_a_commit(void **)
+{
+	const struct mk_value partition[] = { mk_textz("d"), mk_textz("u") };
+	struct mk_rows rows;
+
+	open_or_fail();
+	for (uint32_t n = 1; n <= 10; n++)
+		for (uint32_t limit = 7; limit <= 10; limit++) {
+			const struct mk_range range = { .size = sizeof range, .limit = limit };
+			uint64_t counted;
+
+			assert_int_equal(put(n, 10), MK_STORE_OK);
+			assert_int_equal(mk_query(st, &notes, partition, &range, &rows), MK_STORE_OK);
+			assert_int_equal(rows.n, n < limit ? n : limit);
+			assert_int_equal(rows.more, n > limit);
+			assert_int_equal(put(n, 10), MK_STORE_OK);
+			assert_int_equal(mk_count_rows(st, &notes, partition, &range, &counted), MK_STORE_OK);
+			assert_int_equal(counted, n < limit ? n : limit);
+		}
+}
+
+/* The cache is too small for it, so SQLite writes, reads and overwrites frames before the commit. */
+static void write_large_transaction(const char *end)
+{
+	struct mk_backend_db db = { .path = file, .fd = -1, .cache = 64 << 10, .synchronous = 1 };
+	struct mk_backend_conn c = { 0 };
+
+	assert_int_equal(conn_init(&c, &db, true), 0);
+	assert_int_equal(conn_exec(&c, "BEGIN; WITH RECURSIVE n(k) AS (SELECT 1 UNION ALL SELECT k + 1 FROM n "
+		"LIMIT 500) INSERT INTO large SELECT zeroblob(1000), 0 FROM n; UPDATE large SET n = n + 1"), 0);
+	assert_int_equal(conn_exec(&c, end), SQLITE_OK);
+	assert_int_equal(conn_exec(&c, "INSERT INTO large VALUES (NULL, 1)"), SQLITE_OK);
+	conn_fini(&c);
+}
+
+static void test_large_transactions_are_recovered_from_the_log(void **)
+{
+	struct mk_backend_conn copy = { 0 };
+	struct mk_buf command = { 0 };
+	sqlite3 *h;
+
+	/* This connection keeps the others from emptying the log when they close. */
+	assert_int_equal(sqlite3_open(file, &h), SQLITE_OK);
+	assert_int_equal(sqlite3_exec(h, "PRAGMA journal_mode = WAL; CREATE TABLE large (bytes, n)", NULL, NULL,
+		NULL), SQLITE_OK);
+	write_large_transaction("ROLLBACK");
+	write_large_transaction("COMMIT");
+	mk_buf_printf(&command, "cd %s && cp meerkat.db copy && cp meerkat.db-wal copy-wal", folder);
+	assert_int_equal(system(mk_buf_z(&command)), 0);
+	sqlite3_close(h);
+	mk_buf_clear(&command);
+	mk_buf_printf(&command, "%s/copy", folder);
+	assert_int_equal(sqlite3_open(mk_buf_z(&command), &copy.h), SQLITE_OK);
+	assert_int_equal(conn_ask(&copy, "SELECT sum(n) FROM large"), 2 + 500 + 1);
+	sqlite3_close(copy.h);
+	mk_buf_free(&command);
+}
+
 static void no_log(const char *line, size_t n)
 {
 	(void)line, (void)n;
@@ -558,6 +657,10 @@ int main(void)
 		TEST(test_a_million_rows_open_at_once),
 		TEST(test_many_small_commits_get_short_checkpoints),
 		TEST(test_few_large_commits_share_a_checkpoint),
+		TEST(test_a_small_transaction_is_one_write),
+		TEST(test_a_small_read_after_a_commit_reads_no_page),
+		TEST(test_a_range_of_any_size_is_whole_after_a_commit),
+		TEST(test_large_transactions_are_recovered_from_the_log),
 	};
 
 	if (getenv("MK_TEST_LOG") == NULL)

@@ -15,6 +15,7 @@
 #define MAGIC         "SQLite format 3"
 #define PAGE_SIZE_MAX 65536
 #define READ_TRIES    4
+#define HELD_BYTES    (PAGE_SIZE_MAX + 1024)  /* eight frames of the usual size */
 #define PROBES        16               /* reads elsewhere, after each failed try */
 
 struct file {
@@ -28,9 +29,17 @@ struct file {
 	uint32_t pages;                /* as of the last commit                 */
 	bool is_adding, is_in_checkpoint;
 	int64_t allocated;             /* bytes, at least                       */
+	struct {
+		uint8_t *bytes;
+		int64_t at;
+		int n;
+		bool is_off;           /* for the rest of the transaction       */
+	} held;                        /* frames that are not yet in the WAL    */
 	/* of the WAL */
 	int64_t next_page_at;          /* behind the last frame header written  */
 	uint32_t next_page;            /* the page number in that header        */
+	bool is_commit_next;           /* that frame ends its transaction       */
+	bool awaits_page;              /* the last write was that header        */
 };
 
 #define REAL(file_, method, ...) \
@@ -42,6 +51,24 @@ static bool is_wal(const struct file *f) { return f->database != f; }
 
 /* Headers and whole frames have other sizes. */
 static bool is_page_size(int n) { return n >= 512 && (n & (n - 1)) == 0; }
+
+static int write_bytes(struct file *f, const void *from, int n, int64_t at)
+{
+	int rc = REAL(f, xWrite, from, n, at);
+
+	return rc == SQLITE_IOERR_WRITE && errno == EDQUOT ? SQLITE_FULL : rc;
+}
+
+/* After a failure the frames stay, so the transaction can't commit without them. */
+static int write_held(struct file *f)
+{
+	typeof(f->held) *held = &f->database->held;
+	const int rc = is_wal(f) && held->n != 0 ? write_bytes(f, held->bytes, held->n, held->at) : SQLITE_OK;
+
+	if (rc == SQLITE_OK && is_wal(f))
+		held->n = 0;
+	return rc;
+}
 
 /* ---- reading ------------------------------------------------------------------------- */
 
@@ -169,7 +196,11 @@ static int read_part(struct file *f, void *to, int n, int64_t at)
 static int file_read(sqlite3_file *base, void *to, int n, sqlite3_int64 at)
 {
 	struct file *f = (struct file *)base;
+	const typeof(f->held) *held = &f->database->held;
+	const int rc = at + n > held->at && at < held->at + held->n ? write_held(f) : SQLITE_OK;
 
+	if (rc != SQLITE_OK)
+		return rc;
 	if (f->checksums == CHECKSUMS_ON && n != f->page_size && at >= f->page_size)
 		return read_part(f, to, n, at);
 	if (is_page_size(n) && !f->database->is_in_checkpoint)
@@ -193,11 +224,21 @@ static int file_fetch(sqlite3_file *base, sqlite3_int64 at, int n, void **out)
 
 /* ---- writing ------------------------------------------------------------------------- */
 
-static int write_bytes(struct file *f, const void *from, int n, int64_t at)
+/* Appended frames are held, so that a small transaction takes one system call instead of two for each page. */
+static int write_frame_part(struct file *f, const void *from, int n, int64_t at)
 {
-	int rc = REAL(f, xWrite, from, n, at);
+	typeof(f->held) *held = &f->database->held;
+	const bool follows = at == held->at + held->n && held->n + n <= HELD_BYTES;
+	const int rc = follows && !held->is_off ? SQLITE_OK : write_held(f);
 
-	return rc == SQLITE_IOERR_WRITE && errno == EDQUOT ? SQLITE_FULL : rc;
+	if (rc != SQLITE_OK || held->is_off)
+		return rc != SQLITE_OK ? rc : write_bytes(f, from, n, at);
+	if (held->bytes == NULL)
+		held->bytes = mk_alloc(HELD_BYTES);
+	memcpy(held->bytes + held->n, from, (size_t)n);
+	held->at = at - held->n;
+	held->n += n;
+	return SQLITE_OK;
 }
 
 /* A commit fails unless the database has room for it. Otherwise no checkpoint could ever empty the WAL. */
@@ -216,7 +257,8 @@ static int write_frame_header(struct file *f, const uint8_t *header, int64_t at)
 		f->database->pages = get32(header + FRAME_COMMIT);
 	f->next_page = get32(header);
 	f->next_page_at = at + FRAME_PAGE;
-	return write_bytes(f, header, FRAME_PAGE, at);
+	f->is_commit_next = get32(header + FRAME_COMMIT) != 0;
+	return write_frame_part(f, header, FRAME_PAGE, at);
 }
 
 /* The page is in this connection's cache, so it can be changed during the write. */
@@ -239,7 +281,7 @@ static int write_frame_page(struct file *f, uint8_t *page, int size, int64_t at)
 		f->database->page_size = size;
 	}
 	page_encode(page, (size_t)size, number);
-	rc = write_bytes(f, page, size, at);
+	rc = write_frame_part(f, page, size, at);
 	page_decode(page, (size_t)size);
 	return rc;
 }
@@ -247,13 +289,21 @@ static int write_frame_page(struct file *f, uint8_t *page, int size, int64_t at)
 static int file_write(sqlite3_file *base, const void *from, int n, sqlite3_int64 at)
 {
 	struct file *f = (struct file *)base;
+	const bool is_appended = f->awaits_page && at == f->next_page_at && is_page_size(n);
+	int rc;
 
-	if (is_wal(f) && n == FRAME_PAGE)
+	f->awaits_page = is_wal(f) && n == FRAME_PAGE;
+	if (f->awaits_page)
 		return write_frame_header(f, from, at);
-	if (is_wal(f) && is_page_size(n) &&
-	    (f->database->checksums == CHECKSUMS_ON || f->database->is_adding))
-		return write_frame_page(f, (uint8_t *)(uintptr_t)from, n, at);
-	return write_bytes(f, from, n, at);
+	if (!is_appended && (rc = write_held(f)) != SQLITE_OK)
+		return rc;
+	if (!is_wal(f) || at == 0)
+		return write_bytes(f, from, n, at);
+	/* Once SQLite has overwritten a frame, it corrects headers after the commit's last page. */
+	f->database->held.is_off |= !is_appended;
+	rc = is_page_size(n) && (f->database->checksums == CHECKSUMS_ON || f->database->is_adding)
+		? write_frame_page(f, (uint8_t *)(uintptr_t)from, n, at) : write_frame_part(f, from, n, at);
+	return rc == SQLITE_OK && f->is_commit_next ? write_held(f) : rc;
 }
 
 static int file_truncate(sqlite3_file *base, sqlite3_int64 size)
@@ -269,11 +319,30 @@ static int file_control(sqlite3_file *base, int op, void *arg)
 	return REAL(base, xFileControl, op, arg);
 }
 
+/* The first lock is the writer's. What it still holds belongs to a transaction that was rolled back. */
+static int shm_lock(sqlite3_file *base, int at, int n, int flags)
+{
+	struct file *f = (struct file *)base;
+
+	if (at == 0) {
+		f->held.n = 0;
+		f->held.is_off = false;
+	}
+	return REAL(f, xShmLock, at, n, flags);
+}
+
+static int file_close(sqlite3_file *base)
+{
+	struct file *f = (struct file *)base;
+
+	mk_free(f->held.bytes);
+	return f->real->pMethods->xClose(f->real);
+}
+
 /* ---- calls that are only passed on --------------------------------------------------- */
 
 static sqlite3_file *real(sqlite3_file *f) { return ((struct file *)f)->real; }
 
-static int file_close(sqlite3_file *f) { return real(f)->pMethods->xClose(real(f)); }
 static int file_sync(sqlite3_file *f, int flags) { return REAL(f, xSync, flags); }
 static int file_size(sqlite3_file *f, sqlite3_int64 *out) { return REAL(f, xFileSize, out); }
 static int file_lock(sqlite3_file *f, int level) { return REAL(f, xLock, level); }
@@ -282,7 +351,6 @@ static int file_is_reserved(sqlite3_file *f, int *out) { return REAL(f, xCheckRe
 static int file_sector_size(sqlite3_file *f) { return real(f)->pMethods->xSectorSize(real(f)); }
 static int file_traits(sqlite3_file *f) { return real(f)->pMethods->xDeviceCharacteristics(real(f)); }
 static int file_unfetch(sqlite3_file *f, sqlite3_int64 at, void *p) { return REAL(f, xUnfetch, at, p); }
-static int shm_lock(sqlite3_file *f, int at, int n, int flags) { return REAL(f, xShmLock, at, n, flags); }
 static void shm_barrier(sqlite3_file *f) { real(f)->pMethods->xShmBarrier(real(f)); }
 static int shm_unmap(sqlite3_file *f, int deletes) { return REAL(f, xShmUnmap, deletes); }
 

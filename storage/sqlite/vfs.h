@@ -2,7 +2,8 @@
  * sqlite/vfs.h - the layer between SQLite and its files
  *
  * It adds checksums to the pages that go to the WAL, and verifies those that are read (checksum.h). A
- * checkpoint copies pages as they are, so any program may run one.
+ * checkpoint copies pages as they are, so any program may run one. It also joins the frames of a transaction
+ * into few writes.
  */
 #ifndef SQLITE_VFS_H
 #define SQLITE_VFS_H

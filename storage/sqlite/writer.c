@@ -103,6 +103,7 @@ static void run_all(struct mk_backend_db *db, struct request *first)
 	if (kept) {
 		rc = conn_exec_kept(w, &w->commit, "COMMIT");
 		if (rc == SQLITE_OK) {
+			db->commits++;
 			sweep_written(db);
 			return;
 		}
@@ -203,6 +204,16 @@ static void run_list(struct mk_backend_db *db, struct request **list)
 	}
 }
 
+/* Under db->lock. */
+static void pass_lead(struct mk_backend_db *db)
+{
+	db->is_led = db->first != NULL;
+	if (db->is_led) {
+		db->first->leads = true;
+		pthread_cond_signal(db->first->wake);
+	}
+}
+
 enum mk_store_status write_submit(struct mk_backend_conn *c, struct request *r)
 {
 	struct mk_backend_db *db = c->db;
@@ -234,12 +245,7 @@ enum mk_store_status write_submit(struct mk_backend_conn *c, struct request *r)
 		if (x != r)
 			pthread_cond_signal(x->wake);
 	}
-	if (db->first != NULL) {
-		db->first->leads = true;
-		pthread_cond_signal(db->first->wake);
-	} else {
-		db->is_led = false;
-	}
+	pass_lead(db);
 	pthread_mutex_unlock(&db->lock);
 	return r->status;
 }
@@ -252,4 +258,33 @@ enum mk_store_status write_submit_alone(struct mk_backend_db *db, struct request
 	enum mk_store_status s = write_submit(&turn, r);
 	pthread_cond_destroy(&turn.wake);
 	return s;
+}
+
+struct mk_backend_conn *reader_borrow(struct mk_backend_conn *c)
+{
+	struct mk_backend_db *db = c->db;
+	const uint64_t commits = db->commits;
+
+	/* A transaction of c must not see later commits. */
+	if (c->commits_seen == commits || c->dump != NULL || !sqlite3_get_autocommit(c->h))
+		return c;
+	pthread_mutex_lock(&db->lock);
+	const bool is_idle = !db->is_led && db->writer.h != NULL;
+
+	db->is_led |= is_idle;
+	pthread_mutex_unlock(&db->lock);
+	if (!is_idle)
+		c->commits_seen = commits;
+	return is_idle ? &db->writer : c;
+}
+
+void reader_return(struct mk_backend_conn *borrowed)
+{
+	struct mk_backend_db *db = borrowed->db;
+
+	if (borrowed != &db->writer)
+		return;
+	pthread_mutex_lock(&db->lock);
+	pass_lead(db);
+	pthread_mutex_unlock(&db->lock);
 }
