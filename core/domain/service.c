@@ -9,6 +9,7 @@
 #include "domain/claim.h"
 #include "plugin/inst.h"
 
+#include "plugin/services.h"
 #include "plugin/workaround.h"
 #include "store/cursor.h"
 #include "store/inner.h"
@@ -113,26 +114,14 @@ static const struct mk_domain *domain_in_any_spelling(struct mk_str name)
 	return n > 0 ? mk_domain_find(normal, (size_t)n) : d;
 }
 
-/* A host type has many services, and some are looked for once for each stanza. This spares most calls of
- * strcmp. */
-static bool begins_alike(const char *a, const char *b)
-{
-	for (int k = 0; k < 3 && a[k] != '\0'; k++)
-		if (a[k] != b[k])
-			return false;
-	return true;
-}
-
 void mk_service_each(struct mk_inst *, struct mk_str domain, const char *name,
 	unsigned version, bool (*fn)(struct mk_inst *giver, const void *fns, void *arg), void *arg)
 {
 	const struct mk_domain *dom = domain.n != 0 ? domain_in_any_spelling(domain) : NULL;
 	const struct mk_dispatch *d = mk_dispatch(dom != NULL ? dom->type : mk_global_type);
 
-	for (uint32_t x = 0; x < d->service_count; x++)
-		if (d->services[x].r->version == version && begins_alike(d->services[x].r->name, name) &&
-		    strcmp(d->services[x].r->name, name) == 0 &&
-		    !fn(d->services[x].inst, d->services[x].r->fns, arg))
+	MK_EACH_SERVICE(k, d, name, version)
+		if (!fn(d->services[k].inst, d->services[k].r->fns, arg))
 			return;
 }
 
@@ -148,15 +137,16 @@ void mk_service_each_of_type(const struct mk_host_type *t, const char *name, uns
 	bool (*fn)(struct mk_inst *giver, const void *fns, void *arg), void *arg)
 {
 	const struct mk_dispatch *d = mk_dispatch(t);
-	bool goes_on = true;
 
-	for (uint32_t k = 0; k < d->service_count && goes_on; k++) {
-		const struct mk_reg_service *r = d->services[k].r;
+	MK_EACH_SERVICE(k, d, name, version) {
 		struct mk_inst *giver = d->services[k].inst;
 
-		if (r->version != version || strcmp(r->name, name) != 0 || !mk_inst_enter(giver))
+		if (!mk_inst_enter(giver))
 			continue;
-		goes_on = fn(giver, r->fns, arg);
+		const bool goes_on = fn(giver, d->services[k].r->fns, arg);
+
 		mk_inst_leave(giver);
+		if (!goes_on)
+			return;
 	}
 }

@@ -13,6 +13,7 @@
 #include "base/arena.h"
 #include "conf/node.h"
 #include "loop/worker.h"
+#include "plugin/services.h"
 #include "base/ban.h"
 
 struct mk_list mk_host_types = { &mk_host_types, &mk_host_types };
@@ -267,6 +268,35 @@ static void build_iqs(struct build *b)
 			}                                                            \
 	} while (0)
 
+/* By insertion, which keeps the order of equal names. */
+static void sort_services(struct mk_dispatch *d)
+{
+	for (uint32_t k = 1; k < d->service_count; k++) {
+		const typeof(*d->services) next = d->services[k];
+		uint32_t at = k;
+
+		for (; at > 0 && strcmp(d->services[at - 1].r->name, next.r->name) > 0; at--)
+			d->services[at] = d->services[at - 1];
+		d->services[at] = next;
+	}
+}
+
+uint32_t mk_dispatch_service(const struct mk_dispatch *d, uint32_t from, const char *name, unsigned version)
+{
+	for (uint32_t end = from == 0 ? d->service_count : from; from < end;) {
+		const uint32_t middle = from + (end - from) / 2;
+
+		if (strcmp(d->services[middle].r->name, name) < 0)
+			from = middle + 1;
+		else
+			end = middle;
+	}
+	for (; from < d->service_count && strcmp(d->services[from].r->name, name) == 0; from++)
+		if (d->services[from].r->version == version)
+			return from;
+	return d->service_count;
+}
+
 static void nonza_clashes(struct build *b)
 {
 	for (uint32_t x = 0; x < b->d->nonza_count; x++)
@@ -371,6 +401,7 @@ static int build_one(struct mk_host_type *t, struct mk_diag *diag)
 	BUILD_LIST(&b, inlines, mk_reg_inline, inlines, inline_count, r, r);
 	BUILD_LIST(&b, discos, mk_reg_disco, discos, disco_count, r, r);
 	BUILD_LIST(&b, services, mk_reg_service, services, service_count, r, r);
+	sort_services(b.d);
 	BUILD_LIST(&b, steps, mk_reg_step, steps, step_count, r, r);
 	BUILD_LIST(&b, mechs, mk_reg_mech, mechs, mech_count, m, r->mech);
 	BUILD_LIST(&b, sources, mk_reg_source, sources, source_count, s, r->source);

@@ -19,6 +19,7 @@
 #include "plugin/descriptor.h"
 #include "plugin/dispatch.h"
 #include "plugin/drop.h"
+#include "plugin/services.h"
 #include "store/store.h"
 #include "base/ban.h"
 
@@ -316,13 +317,9 @@ const void *mk_service_get(struct mk_inst *i, const char *name, unsigned version
 {
 	const struct mk_dispatch *d = mk_dispatch(i->type);
 
-	for (uint32_t x = 0; x < d->service_count; x++) {
-		const struct mk_reg_service *r = d->services[x].r;
-		if (r->name[0] == name[0] && name[0] != '\0' && r->name[1] == name[1] &&
-		    r->version == version && strcmp(r->name, name) == 0) {
-			*inst_out = d->services[x].inst;
-			return r->fns;
-		}
+	MK_EACH_SERVICE(k, d, name, version) {
+		*inst_out = d->services[k].inst;
+		return d->services[k].r->fns;
 	}
 	return NULL;
 }
