@@ -62,6 +62,7 @@ struct flow {
 	struct mk_list urgent, others; /* of mk_job: deferred                   */
 };
 
+_Thread_local struct mk_worker *mk_awaiting_worker;
 static _Thread_local const struct mk_pool *pool_of_thread;
 static _Thread_local struct thread *this_thread;
 

@@ -21,6 +21,10 @@ enum mk_aside_result {
 /* For the calling job. It may be repeated. */
 enum mk_aside_result mk_job_step_aside(void);
 
+/* Set while a job answers a request: the worker that its end will wake. What has to reach that worker only
+ * before the answer needs no wake-up of its own. */
+extern _Thread_local struct mk_worker *mk_awaiting_worker;
+
 /* When a job last began that had waited for a thread for more than a second; 0: never. Any thread. */
 mk_usec mk_pool_congested_at(const struct mk_pool *p);
 

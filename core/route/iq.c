@@ -13,6 +13,7 @@
 
 #include "domain/region.h"
 #include "domain/claim.h"
+#include "loop/job_wait.h"
 #include "loop/worker.h"
 #include "plugin/async.h"
 #include "plugin/orphan.h"
@@ -297,7 +298,9 @@ static void job_run(struct mk_job *j, void *thread_data)
 	if (w != NULL)
 		mk_meter_begin(&meter, w);
 	mk_cancel = (struct mk_cancel){ mk_inst_is_overdue, r->inst };
+	mk_awaiting_worker = j->home;
 	r->err = r->stored_fn(r->inst, r, thread_data);
+	mk_awaiting_worker = NULL;
 	mk_cancel.is_due = NULL;
 	if (w != NULL)
 		mk_meter_end(&meter, w);

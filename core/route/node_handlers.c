@@ -9,6 +9,7 @@
 #include "loop/worker.h"
 #include "plugin/dispatch.h"
 #include "store/store.h"
+#include "loop/job_wait.h"
 #include "base/ban.h"
 
 static struct mk_list handlers = { &handlers, &handlers };
@@ -191,7 +192,10 @@ static void post(struct mk_worker *to, const struct posted *what, struct mk_str 
 	 * instance stops. */
 	if (x->cache.inst != NULL)
 		atomic_fetch_add(&x->cache.inst->busy, 1);
-	mk_worker_post(to, &x->msg);
+	if (to == mk_awaiting_worker)
+		mk_mailbox_add(&to->mailbox, &x->msg);
+	else
+		mk_worker_post(to, &x->msg);
 }
 
 static void post_to_all(const struct posted *what, struct mk_str key, void (*fn)(struct mk_msg *m))

@@ -228,7 +228,7 @@ static void make_stale(struct mk_inst *i, struct mk_entity *e, bool)
 		k->is_current = false;
 }
 
-/* On each worker of the nodes that are told. */
+/* On the nodes that are told: on the account's worker, or for all keys on each. */
 static void forgotten(struct mk_inst *i, struct mk_str key)
 {
 	struct mk_jid *account = NULL;
@@ -238,7 +238,7 @@ static void forgotten(struct mk_inst *i, struct mk_str key)
 	if (key.n == 0 || mk_jid_parse(key, &account) < 0)
 		return;
 	owners_add(account);
-	if (mk_worker_here() == 0 && mk_cluster_home(account) == MK_CLUSTER_HERE)
+	if (mk_cluster_home(account) == MK_CLUSTER_HERE)
 		owners_announce(i, account);
 	mk_jid_unref(&account);
 }
@@ -265,7 +265,8 @@ int memory_start(struct mk_inst *i)
 	static const struct mk_roster_watch_svc watch = { sizeof watch, wants, changed };
 	static const struct mk_table *const cached[] = { &blocking_table, NULL };
 	static const struct mk_cache_spec cache = { .size = sizeof cache, .name = CACHE,
-		.flags = MK_CACHE_KEEP_STALE | MK_CACHE_AT_HOME | MK_CACHE_DURING_LOGIN,
+		.flags = MK_CACHE_KEEP_STALE | MK_CACHE_AT_HOME | MK_CACHE_HOME_WORKER |
+			MK_CACHE_DURING_LOGIN,
 		.max_bytes = 8 << 20, .max_entries = 4096,
 		.max_age_ms = 60 * 1000, .free = cached_free, .tables = cached, .forgotten = forgotten,
 		.entity_forgotten = make_stale };

@@ -135,6 +135,20 @@ def test_a_block_list_that_is_in_force_is_not_read_again(s, c, connect):
     assert blocked(c) == ["b@x.lit", "a@x.lit"]
 
 
+def test_a_block_wakes_only_the_worker_of_its_account(make_server, connect):
+    s = make_server({"server": {"workers": 8}})
+    c = connect(s.account(), server=s)
+
+    def turns():
+        return sum(int(x.split()[-1]) for x in s.ctl("metrics").stdout.splitlines()
+                   if x.startswith("meerkat_turn_usec_count"))
+
+    before = turns()
+    for k in range(100):
+        block(c, "u%d@x.lit" % k)
+    assert 100 <= turns() - before < 600       # timers add some
+
+
 # ---- rosters ----
 
 def set_item(c, number, attributes):
