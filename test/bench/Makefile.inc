@@ -78,7 +78,7 @@ EXTRA_DIST += test/bench/README.md test/bench/RESULTS.md test/bench/scenario/REA
 EXTRA_DIST += \
 	test/bench/capacity test/bench/chat_commands.py test/bench/cluster-counts test/bench/cluster-load \
 	test/bench/counts test/bench/counts.json test/bench/flood test/bench/growth test/bench/install-peers \
-	test/bench/unchanged_accounts.py \
+	test/bench/everyday.py test/bench/unchanged_accounts.py \
 	test/bench/last_sync.py test/bench/levels test/bench/million test/bench/one_node.py test/bench/peers.py \
 	test/bench/room-traffic test/bench/scale test/bench/web.py test/bench/chat_events.py test/bench/year \
 	test/bench/short_runs.py
@@ -89,6 +89,7 @@ EXTRA_DIST += \
 	test/bench/callgrind.py test/bench/cpu_limit.py test/bench/cut_ledger.py test/bench/memory_limit.py \
 	test/bench/memory_load.py test/bench/modern_phone.py test/bench/phone_cluster.py test/bench/phone_costs.py \
 	test/bench/phone_counts.py test/bench/phone_database.py test/bench/phone_figures.py \
+	test/bench/everyday_client.py test/bench/everyday_requests.py \
 	test/bench/phone_load.py test/bench/phone_servers.py test/bench/soak_faults.py
 
 if HAVE_CMOCKA

@@ -96,6 +96,8 @@ class Prosody(Peer):
     NEEDS = "usr/bin/prosody"
     MODULES = ("blocklist bookmarks carbons csi_simple disco mam pep ping private register roster "
                "saslauth smacks tls vcard4 vcard_legacy").split()
+    # More lines of its configuration.
+    GLOBAL_SETTINGS = COMPONENTS = ""
 
     def start(self) -> None:
         tls = f'{{ certificate = "{self.pem}", key = "{self.pem}" }}'
@@ -121,9 +123,11 @@ authentication = "internal_hashed"
 allow_registration = true
 default_archive_policy = true
 smacks_max_queue_size = 10000
+{self.GLOBAL_SETTINGS}
 VirtualHost "{DOMAIN}"
 Component "conference.{DOMAIN}" "muc"
     modules_enabled = {{ "muc_mam" }}
+{self.COMPONENTS}
 """)
         self.run("prosody", "--config", config, "-F")
 

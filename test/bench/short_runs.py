@@ -34,6 +34,8 @@ RUNS = {
                        "each idle node | % of a core | # |"),
     "cluster-load": ("cluster-load --nodes 1,2 --people 80 --rate 50 --seconds 1",
                      "the nodes' CPU per message | # µs | # µs |", "acknowledgement, p99 | # ms | # ms |"),
+    "everyday": ("everyday.py --short", "| ping | # | # | # | # |",
+                 "| PubSub: last 10 items | # | # | # | # |"),
     "flood": ("flood --short", "-- sqlite", "-- pgsql", "can take # messages/s", "at most # MiB",
               "during the flood: delivery # ms, history # ms, login # ms", "# s later, all is"),
     "growth": ("growth --short", "CPU per message, ms +# +#", "memory at the end, MiB +# +#"),
