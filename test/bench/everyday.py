@@ -3,9 +3,9 @@
 
     test/bench/everyday.py [--root DIR] [--match PATTERN] [--short] [--write] [SERVER...]
 
-Each server uses its built-in storage and TLS, and gets its data by XMPP. A client sends a batch of one request,
-each after the answer to the one before. The cost is the CPU time of the server's process until it is idle
-again. The servers take turns with their batches, and the table has the median of three.
+Each server uses its built-in storage and TLS, and gets its data by XMPP. A client sends a batch of one
+request, each after the answer to the one before. The cost is the CPU time of the server's process until it is
+idle again. The servers take turns with their batches, and the table has the median of three.
 """
 
 import argparse
@@ -34,7 +34,8 @@ class Meerkat(phone_servers.Meerkat):
     def default_config(self) -> dict[str, Any]:
         config = super().default_config()
         config["host_types"]["people"]["plugins"]["upload"] = {"url": UPLOAD_URL, "files_per_day": 100000}
-        config["listeners"].append({"kind": "http", "address": "127.0.0.1", "port": self.port, "tls": "direct"})
+        config["listeners"].append({"kind": "http", "address": "127.0.0.1", "port": self.port,
+                                    "tls": "direct"})
         return config
 
 

@@ -184,8 +184,8 @@ def crowd(site: Site, star: Client, anna: Client, size: int) -> Iterator[Request
         fan.iq("set", pubsub(f"<subscribe node='news' jid='{fan.jid}'/>"), NODES, WITH_CAPS)
         fan.ask(join(HALL, f"fan{number}"), "<subject")
     yield Request("roster get", lambda: expect(size, "both", star.iq("get", ROSTER)))
-    yield Request("roster set", lambda: star.iq(
-        "set", f"<query xmlns='jabber:iq:roster'><item jid='{fans[0].jid}' name='{next(numbers)}'/></query>"), 4)
+    rename = f"<query xmlns='jabber:iq:roster'><item jid='{fans[0].jid}' name='%d'/></query>"
+    yield Request("roster set", lambda: star.iq("set", rename % next(numbers)), 4)
     yield Request("presence", lambda: star.ping(f"<presence><status>{next(numbers)}</status></presence>"), 10)
     yield Request("room joined and left", lambda: (anna.ask(join(HALL, "anna"), "<subject"),
                                                    anna.ask(leave(HALL, "anna"), "unavailable")), 10)
@@ -198,8 +198,8 @@ def crowd(site: Site, star: Client, anna: Client, size: int) -> Iterator[Request
 
     def tell_nick() -> None:
         nick = f"Star {next(numbers)}"
-        star.send(f"<iq type='set' id='nick'>{publish(NICK, 'current', f'<nick xmlns={NICK!r}>{nick}</nick>')}"
-                  "</iq>")
+        item = publish(NICK, "current", f"<nick xmlns='{NICK}'>{nick}</nick>")
+        star.send(f"<iq type='set' id='nick'>{item}</iq>")
         fans[-1].ask("", nick)
 
     def post() -> str:
