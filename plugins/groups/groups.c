@@ -13,6 +13,8 @@
 #include "../lib/first-giver/first_giver.h"
 #include "groups.h"
 
+#define NS_GROUPS "urn:meerkat:groups"
+
 static const struct mk_conf_item items[] = {
 	MK_CONF_I(struct groups_conf, max_groups, "1000", "1..10000",
 		"Largest number of groups of a domain."),
@@ -264,6 +266,32 @@ static void on_login(struct mk_inst *i, const struct mk_ev_session *ev)
 		}
 }
 
+/* ---- for the web chat ------------------------------------------------------------------------ */
+
+/* Names a group that would give somebody a room back. It looks only among the asker's own groups. */
+static enum mk_verdict on_membership(struct mk_inst *, struct mk_iq_req *q)
+{
+	const struct mk_elem *asked = mk_iq_payload(q);
+	struct mk_jid *room = NULL, *user = NULL;
+	enum mk_verdict v = MK_FAIL;
+
+	if (mk_jid_parse(mk_strz(mk_elem_attr(asked, "room")), &room) == 0 &&
+	    mk_jid_parse(mk_strz(mk_elem_attr(asked, "jid")), &user) == 0) {
+		struct mk_elem *answer = mk_elem_new(mk_iq_arena(q), "membership", NS_GROUPS);
+		struct groups own = index_list_for(mk_iq_arena(q), mk_iq_from(q));
+
+		for (uint32_t k = 0; k < own.n; k++)
+			if (addresses_have(own.v[k].rooms, mk_jid_bare(room)) &&
+			    index_has_member(own.v[k].id, mk_jid_bare(user)))
+				mk_elem_set(answer, "group", own.v[k].title);
+		mk_iq_result(q, answer);
+		v = MK_DONE;
+	}
+	mk_jid_unref(&room);
+	mk_jid_unref(&user);
+	return v;
+}
+
 /* ---- svc:groups/1 ---------------------------------------------------------------------------- */
 
 static int64_t service_created(struct mk_inst *, struct mk_str domain, const char *group)
@@ -341,12 +369,14 @@ static int start(struct mk_inst *i)
 	static const struct mk_groups_svc service = { sizeof service, service_created, service_add,
 		rooms_has_given };
 	static const struct mk_rights_watcher watcher = { sizeof watcher, NULL, on_revoke };
+	static const struct mk_iq membership = { .size = sizeof membership, .xmlns = NS_GROUPS,
+		.name = "membership", .fn = on_membership, .flags = MK_IQ_GET | MK_IQ_ACCOUNT };
 	int r;
 
 	if ((r = mk_job_threads(i, 4)) < 0 ||
 	    (r = mk_service_offer(i, "roster-more", 1, &contacts)) < 0 ||
 	    (r = mk_service_offer(i, "groups", 1, &service)) < 0 ||
-	    (r = mk_rights_watch(i, &watcher)) < 0 ||
+	    (r = mk_rights_watch(i, &watcher)) < 0 || (r = mk_iq_handle(i, &membership)) < 0 ||
 	    (r = mk_cluster_handle(i, "push", 1, on_push_message)) < 0 ||
 	    (r = mk_on_account_created_stored(i, MK_PRIO_COPY, on_created)) < 0 ||
 	    (r = mk_on_session_open(i, MK_PRIO_LAST + 20, on_login)) < 0 ||

@@ -256,6 +256,18 @@ def test_a_lost_membership_comes_back(s, connect):
         assert affiliation(s, room, a.bare) == "member"
 
 
+def test_a_member_learns_which_of_her_groups_gives_a_room(s, connect):
+    room, other, a, b, stranger = private_room(s), private_room(s), *(online(connect, s) for _ in range(3))
+    Group(s, a.bare, b.bare, room.jid, title="Family")
+
+    def ask(c, room, jid):
+        return c.iq("get", f"<membership xmlns='urn:meerkat:groups' room='{room}' jid='{jid}'/>")
+    assert [ok(ask(c, r.jid, of.bare))[0].get("group") for c, r, of in (
+        (a, room, a), (a, room, b), (a, other, a), (a, room, stranger), (stranger, room, a))
+    ] == ["Family", "Family", None, None, None]
+    assert child(child(ask(a, room.jid, "@"), "error"), "bad-request", NS.STANZAS) is not None
+
+
 def test_a_bookmark_has_the_name_and_the_password(s, connect):
     room, a = private_room(s), online(connect, s)
     s.command("muc config", room=room.jid, fields="roomname=R&D\npasswordprotectedroom=1\nroomsecret=<open>")
