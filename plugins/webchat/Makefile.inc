@@ -2,6 +2,7 @@ webchat_files = chat.css chat.js login.html login.js start.js user-search.js tex
 webchat_files += app-icon.png catch-up.js labels.js next-steps.js notifications.js recent.js theme.css unread.js
 webchat_files += archive.js back.js history-search.js invitations.js logout.js offline.js outbox.js
 webchat_files += recover.js rooms.js worker.js texts/es.js texts/fr.js
+webchat_files += changes.js connection.js files.js membership.js own-changes.js
 plugin_PROGRAMS += modules/webchat.so
 modules_webchat_so_SOURCES = plugins/webchat/webchat.c $(static_file_sources) $(html_page_sources)
 modules_webchat_so_SOURCES += plugins/webchat/password.c plugins/webchat/password.h $(web_page_sources) \

@@ -13,23 +13,43 @@ export const idKey = ({ session }, chat) =>
 	"stanza_id " + (isRoom(chat) ? chat.get("jid") : session.get("bare_jid"));
 
 export const entryOf = (result) => ({
+	id: (result.closest("result") ?? result.querySelector("result")).getAttribute("id"),
 	message: result.querySelector("forwarded > message"),
 	time: result.querySelector("forwarded > delay").getAttribute("stamp") });
 
-// The messages since a time, as [{message, time}], the newest first. Without chat, those of all people.
-export async function readArchive(api, start, chat) {
-	const entries = [];
-
-	for (let before = "", n = 0; before !== undefined && n < MAX_PAGES; n++) {
+// Yields {id, message, time}, the newest first. Without chat, those of all people.
+async function* pageBackwards(api, chat, start, before = "") {
+	for (let n = 0; before !== undefined && n < MAX_PAGES; n++) {
 		const page = await api.archive.query({ is_groupchat: chat && isRoom(chat),
 			mam: { start, with: chat?.get("jid") }, rsm: { before, max: PAGE } });
 
 		if (page.error)
 			throw page.error;
-		entries.push(...page.messages.reverse().map(entryOf));
+		yield* page.messages.reverse().map(entryOf);
 		before = page.complete ? undefined : page.rsm?.result.first;
 	}
-	return entries;
+}
+
+// The entries since a time.
+export const readArchive = (api, start, chat) => Array.fromAsync(pageBackwards(api, chat, start));
+
+export const replacedId = (message) => message.querySelector(":scope > replace")?.getAttribute("id");
+
+// The entry of the message that an edit changes, or undefined. name is the id that the edit names, which may
+// be that of an earlier edit.
+export async function findOriginal(api, chat, editId, name, from) {
+	const authorOf = (jid) => isRoom(chat) ? jid : jid?.split("/")[0];
+
+	for await (const entry of pageBackwards(api, chat, undefined, editId)) {
+		const { message } = entry;
+
+		if (message.getAttribute("id") !== name ||
+		    authorOf(message.getAttribute("from")) !== authorOf(from))
+			continue;
+		name = replacedId(message);
+		if (!name)
+			return entry;
+	}
 }
 
 // The server's time up to which the conversation lacks nothing, or undefined.
@@ -37,7 +57,7 @@ export const completeUntil = (chat) => chat.get("gap_start") ??
 	chat.messages.models.findLast((m) => m.get("is_archived"))?.get("time");
 
 // Meerkat's ids are growing numbers. Other ids tell nothing about the order.
-function compareIds(a, b) {
+export function compareIds(a, b) {
 	return /^\d+$/.test(a) && /^\d+$/.test(b) ? Number(BigInt(a) - BigInt(b)) : 0;
 }
 
@@ -152,22 +172,9 @@ export function keepOrder(_converse, { Model, u }) {
 			u.mam.fetchArchivedMessages(room, { mam: { start: completeUntil(room) },
 				rsm: { before: "" } }).catch(console.warn);
 	});
-	// Converse overlooks two kinds of duplicates: a message that has been corrected since, and one that
-	// was written in an earlier session.
-	api.listen.on("getDuplicateMessageQueries", (chat, queries, { msgid, from, origin_id, sender }) => {
-		const known = chat.messages.find((m) => m.get("edited")
-			? m.get("msgid") === msgid && m.get("from") === from
-			: sender === "me" && m.get("sender") === "me" && origin_id && m.id === origin_id);
-
-		return known ? [...queries, { id: known.id }] : queries;
-	});
 	api.listen.on("getUpdatedMessageAttributes", (message, changes, attrs) => {
 		const key = idKey(_converse, message.collection.chatbox);
 
-		// A correction does not move its message.
-		if (attrs.replace_id)
-			return { ...changes, time: message.get("time"),
-				is_archived: message.get("is_archived") };
 		// A live copy that follows the archive's does not undo it.
 		return { [key]: message.get(key) ?? attrs[key], ...changes,
 			is_archived: attrs.is_archived || message.get("is_archived") };

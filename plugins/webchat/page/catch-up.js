@@ -42,6 +42,7 @@ export function catchUp(_converse, { Strophe }, noteRead) {
 			if (marker && !markers.has(peer))
 				markers.set(peer, marker.getAttribute("id"));
 			if (message.querySelector(":scope > body, :scope > encrypted > payload") &&
+				!message.querySelector(":scope > :is(replace, retract, reactions)") &&
 				peers.size < MAX_CHATS)
 				peers.add(peer);
 		}

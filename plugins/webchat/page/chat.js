@@ -7,14 +7,19 @@ import { sharedLogin } from "./lib/shared-login.js";
 import { keepOrder } from "./archive.js";
 import { followBack } from "./back.js";
 import { catchUp } from "./catch-up.js";
+import { foldChanges } from "./changes.js";
+import { followConnection } from "./connection.js";
+import { sendFiles } from "./files.js";
 import { historySearch } from "./history-search.js";
 import { adaptInvitations } from "./invitations.js";
 import { addLabels } from "./labels.js";
 import { confirmLogout, forgetMessages } from "./logout.js";
+import { followMembership } from "./membership.js";
 import { nextSteps } from "./next-steps.js";
 import { endNotifications, notifications } from "./notifications.js";
 import { bridgeOutages } from "./offline.js";
 import { addOutbox } from "./outbox.js";
+import { sendChanges } from "./own-changes.js";
 import { showRecent } from "./recent.js";
 import { recover } from "./recover.js";
 import { adaptRooms } from "./rooms.js";
@@ -179,18 +184,24 @@ async function adapt(converse, config, pages) {
 			({ data }) => clearChats(state.chatboxes, data);
 		drawBar(api, pages);
 		addUserSearch(this._converse, converse.env);
-		addLabels();
+		addLabels(api);
 		adaptRooms(this._converse);
 		adaptInvitations(this._converse, converse.env);
 		followBack(this._converse);
 		recover(this._converse, converse.env, () => sleep(LOGOUT_MS).then(credentials));
 		bridgeOutages(this._converse, converse.ROOMSTATUS);
 		keepOrder(this._converse, converse.env);
-		addOutbox(this._converse, converse.env);
+		foldChanges(this._converse);
+		const connection = followConnection(this._converse);
+		const outbox = addOutbox(this._converse, converse.env, connection);
+
+		sendChanges(this._converse, converse.env, connection, outbox);
+		sendFiles(this._converse, outbox);
 		catchUp(this._converse, converse.env, followReading(this._converse, converse.env));
 		showRecent(this._converse, converse.env,
 			[historySearch(this._converse, converse.env),
-				notifications(this._converse, converse.env)],
+				notifications(this._converse, converse.env),
+				followMembership(this._converse, converse.env, connection, outbox)],
 			nextSteps(this._converse, converse.env, pages));
 	} });
 }

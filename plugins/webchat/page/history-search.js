@@ -1,7 +1,7 @@
 // Searches the user's archive and those of her rooms (XEP-0431), and shows a result in its conversation.
 
 import { button, el, form, modal, t, when } from "./lib/parts.js";
-import { entryOf, idKey, isGap, isRoom } from "./archive.js";
+import { entryOf, findOriginal, idKey, isGap, isRoom, replacedId } from "./archive.js";
 
 const FULLTEXT = "urn:xmpp:fulltext:0", MAM = "urn:xmpp:mam:2";
 const CONTENT = "converse-chat-content, converse-muc-chat-content";
@@ -38,6 +38,15 @@ function scrollToEnd(content) {
 	content.querySelector(".chat-content__messages").scrollTop = 0;        // it counts from the end
 }
 
+// Without the quote that a reply has for older apps.
+function textOf(message) {
+	const characters = [...message.querySelector(":scope > body")?.textContent ?? ""];
+	const quote = message.querySelector(':scope > fallback[for="urn:xmpp:reply:0"] > body');
+
+	return characters.filter((_, k) =>
+		!quote || k < quote.getAttribute("start") || k >= quote.getAttribute("end")).join("");
+}
+
 // The newest matches in one archive: {entries: [{id, message, time}], isComplete}.
 async function searchArchive({ api, session }, { stx, u }, archive, words) {
 	const queryid = u.getUniqueId(), connection = api.connection.get(), entries = [];
@@ -45,7 +54,7 @@ async function searchArchive({ api, session }, { stx, u }, archive, words) {
 		const result = stanza.querySelector(`:scope > result[queryid="${queryid}"]`);
 
 		if (result && (stanza.getAttribute("from") ?? session.get("bare_jid")) === archive)
-			entries.push({ id: result.getAttribute("id"), ...entryOf(result) });
+			entries.push(entryOf(result));
 		return true;
 	}, MAM, "message");
 
@@ -74,17 +83,30 @@ export function historySearch(_converse, env) {
 	const me = () => _converse.session.get("bare_jid");
 	let isJumping = false;
 
-	async function goTo({ jid, id, time }) {
+	async function fetchAround(chat, { id, time }) {
+		// A gap remains up to the newer history. Converse fills it on sight.
+		chat.messages.filter((m) => isGap(m) && !m.get("start"))
+			.forEach((m) => m.set({ start: time }));
+		await u.mam.fetchArchivedMessages(chat, { rsm: { after: id } });
+		await u.mam.fetchArchivedMessages(chat, { mam: { end: time }, rsm: { before: "" } });
+	}
+
+	// The result may be an edit, which leads to its message.
+	async function goTo({ jid, id, time, message }) {
 		const chat = state.chatboxes.get(jid)?.maybeShow(true) ?? await api.chats.open(jid, {}, true);
-		const find = () => chat.messages.find((m) => m.get(idKey(_converse, chat)) === id);
+		const withId = (wanted) => chat.messages.find((m) => !m.get("change") &&
+			(m.get(idKey(_converse, chat)) === wanted || m.get("aliases")?.includes(wanted)));
+		const find = () => withId(id);
 
 		await chat.messages.fetched;
 		if (!find()) {
-			// A gap remains up to the newer history. Converse fills it on sight.
-			chat.messages.filter((m) => isGap(m) && !m.get("start")).forEach((m) =>
-				m.set({ start: time }));
-			await u.mam.fetchArchivedMessages(chat, { rsm: { after: id } });
-			await u.mam.fetchArchivedMessages(chat, { mam: { end: time }, rsm: { before: "" } });
+			const original = replacedId(message) && await findOriginal(api, chat, id,
+				replacedId(message), message.getAttribute("from"));
+
+			if (!original || !withId(original.id))
+				await fetchAround(chat, original || { id, time });
+			if (original)
+				await u.mam.fetchArchivedMessages(chat, { mam: { start: time, end: time } });
 			await chat.msg_chain;
 		}
 		while (!contentOf(chat)?.querySelector("converse-chat-message")) {
@@ -129,13 +151,13 @@ export function historySearch(_converse, env) {
 		const [from, to] = ["from", "to"].map((name) => message.getAttribute(name));
 		const isOwn = Strophe.getBareJidFromJid(from) === me(), isInRoom = archive !== me();
 		const jid = isInRoom ? archive : Strophe.getBareJidFromJid(isOwn ? to : from);
-		const text = message.querySelector(":scope > body")?.textContent;
+		const text = textOf(message);
 
 		// An encrypted message's body only says that it is encrypted.
 		if (!text || message.querySelector(":scope > encrypted") ||
 		    (!isInRoom && (message.getAttribute("type") === "groupchat" || isRoomAddress(jid))))
 			return [];
-		return { jid, id, time,
+		return { jid, id, time, message,
 			text: (isInRoom ? Strophe.getResourceFromJid(from) + ": " : "") + text,
 			name: (state.chatboxes.get(jid) ?? state.roster.get(jid))?.getDisplayName() ?? jid };
 	}

@@ -1,4 +1,5 @@
-// Gives names to those of Converse's controls that a screen reader or a keyboard could not use.
+// Gives names to those of Converse's controls that a screen reader or a keyboard could not use, and
+// to the picture in its viewer.
 
 import { t } from "./lib/parts.js";
 
@@ -20,5 +21,25 @@ function label() {
 		dialog.ariaLabel = dialog.querySelector(".modal-title")?.textContent;
 }
 
-export const addLabels = () => new MutationObserver(label).observe(document.body,
-	{ childList: true, subtree: true });
+// Converse leaves some characters of the file's name encoded.
+function namePictures(api) {
+	const { prototype } = api.elements.registry["converse-image-modal"], { getModalTitle } = prototype;
+
+	prototype.getModalTitle = function () {
+		const title = getModalTitle.call(this);
+
+		try {
+			const name = new URL(this.src).pathname.split("/").pop();
+
+			title.values.splice(-1, 1, this.filename || decodeURIComponent(name));
+		} catch {
+			// The address has a stray "%".
+		}
+		return title;
+	};
+}
+
+export function addLabels(api) {
+	new MutationObserver(label).observe(document.body, { childList: true, subtree: true });
+	namePictures(api);
+}

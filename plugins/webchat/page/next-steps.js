@@ -1,6 +1,6 @@
 // What a user can do next. It fills the pane while no chat is open, and follows the list on a phone.
 
-import { button, el, t } from "./lib/parts.js";
+import { button, dialog, el, t } from "./lib/parts.js";
 import { request } from "./lib/request.js";
 import { sharedLogin } from "./lib/shared-login.js";
 
@@ -28,25 +28,13 @@ function peopleFields({ state, session }) {
 	const names = new Map(people.map((person) => [person.get("jid"), person.getDisplayName()]));
 
 	names.delete(session.get("bare_jid"));
-	return [...names].map(([jid, label], k) => ({ type: "checkbox", name: "member-" + k, jid, label }))
-		.sort((a, b) => a.label.localeCompare(b.label));
+	return [...names].map(([jid, label]) => ["member " + jid, label, { type: "checkbox" }])
+		.sort((a, b) => a[1].localeCompare(b[1]));
 }
 
-async function startGroup(_converse, u) {
-	const { api } = _converse, service = await u.muc.getDefaultMUCService();
-
-	if (!service)
-		return api.modal.show("converse-add-muc-modal", {});
-	const fields = [{ name: "reason", label: t("group_name"), required: true },
-		...peopleFields(_converse)];
-	const [title, ...people] = await api.confirm(t("start_group"), t("group_help"), fields) || [];
-	const name = title?.value.trim();
-
-	if (!name)
-		return;
-	const room = await api.rooms.open(`${u.getUniqueId().slice(-12)}@${service}`, { name,
-		auto_configure: true, roomconfig: { ...PRIVATE_ROOM, roomname: name } }, true);
-	const members = people.filter(({ value }) => value).map(({ jid }) => jid);
+async function createGroup(api, jid, name, members) {
+	const room = await api.rooms.open(jid, { name, auto_configure: true,
+		roomconfig: { ...PRIVATE_ROOM, roomname: name } }, true);
 
 	while (!room.isEntered() || !room.features.get("membersonly"))
 		await new Promise((changed) => [room.session, room.features].forEach((m) =>
@@ -54,6 +42,23 @@ async function startGroup(_converse, u) {
 	// They must be members before they follow the invitation.
 	await room.updateMemberLists(members.map((jid) => ({ jid, affiliation: "member" })));
 	members.forEach((jid) => room.directInvite(jid));
+}
+
+async function startGroup(_converse, u) {
+	const { api } = _converse, service = await u.muc.getDefaultMUCService();
+
+	if (!service)
+		return api.modal.show("converse-add-muc-modal", {});
+	dialog({ title: t("start_group"), text: t("group_help"),
+		fields: [["name", t("group_name"), { check: (name) => !name.trim() && t("group_unnamed") }],
+			...peopleFields(_converse)],
+		action({ name, ...people }) {
+			const members = Object.keys(people).filter((key) => people[key])
+				.map((key) => key.split(" ")[1]);
+
+			createGroup(api, `${u.getUniqueId().slice(-12)}@${service}`, name.trim(), members)
+				.catch(console.warn);
+		} });
 }
 
 // Gives the element for the list.

@@ -4,14 +4,19 @@
 // messages. So each has an entry of its own in the browser's storage: {jid, attrs, since, stream}. attrs are
 // those of Converse's message, since is where to look for it in the archive, and stream is the resumable
 // stream (XEP-0198) on which it was sent. The message has the attribute `delivery` while it has an entry.
+// A model may also stand for a reaction or deletion (own-changes.js), or for a file (files.js).
 
 import { outboxPrefix } from "./lib/chat-copies.js";
 import { t } from "./lib/parts.js";
 import { sharedLogin } from "./lib/shared-login.js";
 import { parse, storage } from "./lib/storage.js";
 import { completeUntil, isRoom, readArchive, timeAtEnd } from "./archive.js";
+import { release, targetOf } from "./changes.js";
+import { ANSWER_MS } from "./connection.js";
+import { chooseFile, upload } from "./files.js";
+import { changeStanzas, describeChange, unconfirmedChanges } from "./own-changes.js";
 
-const MAX_ENTRIES = 100, ANSWER_MS = 20000;
+const MAX_ENTRIES = 100;
 // Converse merges the writes of 50 ms, and skips undefined in doing so. So null clears an attribute.
 const NO_ERROR = { error: null, error_text: null, error_condition: null, is_error: false };
 const QUEUED = Symbol("in the place of a stanza that is sent later");
@@ -22,44 +27,31 @@ const keys = () => Object.keys(store ?? {}).filter((key) => key.startsWith(prefi
 const readEntry = (message) => parse(store.getItem(prefix + message.id));
 const nextEvent = (model, name) => new Promise((resolve) => model.once(name, resolve));
 
-// Gives a function that resolves to the current connection, as soon as there is one: {isOpen, closed}.
-function followConnection({ api, state }) {
-	let announce, link, next = new Promise((resolve) => announce = resolve);
-
-	for (const event of ["connected", "reconnected"])
-		api.listen.on(event, () => {
-			// These events come late, so the connection may have been lost again.
-			if (!api.connection.authenticated())
-				return;
-			link = { isOpen: true };
-			link.closed = new Promise((resolve) => link.close = resolve);
-			announce(link);
-		});
-	state.connfeedback.on("change:connection_status", () => {
-		if (!link?.isOpen)
-			return;
-		link.isOpen = false;
-		link.close();
-		next = new Promise((resolve) => announce = resolve);
-	});
-	return () => next;
-}
-
-function drawStates({ api }, { html }, sendAgain, discard) {
-	const { prototype } = api.elements.registry["converse-chat-message"];
+function drawStates(_converse, { html }, sendAgain, discard) {
+	const { prototype } = _converse.api.elements.registry["converse-chat-message"];
 	const { renderMessageText } = prototype;
-	const waiting = () => html`<span class="delivery waiting">${t("waiting")}</span>`;
+	const label = (message, key) =>
+		(message.get("change") ? describeChange(message) + ": " : "") + t(key);
+	const waiting = (message) => html`<span class="delivery waiting">${label(message, "waiting")}
+		${message.get("is_upload") ? html`<progress aria-label=${t("attachment")}
+			value=${message.get("progress") ?? 0}></progress>` : ""}</span>`;
 	// Deleting a correction would also hide the message that has arrived.
-	const unsent = (message) => html`<div class="delivery unsent"><strong>${t("unsent")}</strong>
-		<button type="button" @click=${() => sendAgain(message)}>${t("send_again")}</button>
-		<button type="button" ?hidden=${message.get("edited")}
-			@click=${() => discard(message)}>${t("discard")}</button></div>`;
+	const unsent = (message) => html`<div class="delivery unsent">
+		<strong>${label(message, "unsent")}</strong>
+		<button type="button" @click=${() => sendAgain(message)}>${
+			t(message.get("is_upload") && !message.file ? "file_again" : "send_again")}</button>
+		<button type="button" ?hidden=${message.get("edited")} @click=${() => discard(message)}>${
+			t(message.get("change") ? "cancel" : "discard")}</button></div>`;
 
 	prototype.renderMessageText = function () {
-		const mark = { waiting, unsent }[this.model.get("delivery")];
-
-		return [renderMessageText.call(this), mark?.(this.model)];
+		return [renderMessageText.call(this),
+			[this.model, ...unconfirmedChanges(_converse, this.model)]
+				.map((message) => ({ waiting, unsent })[message.get("delivery")]?.(message))];
 	};
+	// For this event, a message is drawn again.
+	_converse.api.listen.on("afterMessagesFetched", (chat) =>
+		chat.messages.on("add remove change:delivery", (model) => model.get("change") &&
+			targetOf(_converse, chat, model.get("change"))?.trigger("contact:change")));
 }
 
 // Converse's form refuses a message while there is no connection. It looks before its first await.
@@ -78,9 +70,11 @@ function allowWritingOffline({ api }) {
 	};
 }
 
-export function addOutbox(_converse, env) {
+// Gives add(chat, attrs, file), discard(message) and forget(jid).
+export function addOutbox(_converse, env, connection) {
+	const changeStanza = changeStanzas(_converse, env);
 	const { api, state, exports } = _converse, { Strophe, stx, u } = env, { send } = api;
-	const connected = followConnection(_converse), otherTabs = new BroadcastChannel("meerkat outbox");
+	const otherTabs = new BroadcastChannel("meerkat outbox");
 	const queues = new WeakMap();          // of each chat: a promise for the end of its steps
 	const queued = new WeakSet();          // messages that have not left this tab yet
 	const { createMessageStanza } = exports.ChatBox.prototype;
@@ -101,11 +95,22 @@ export function addOutbox(_converse, env) {
 	const tellTabs = (message, isSent) => otherTabs.postMessage({ prefix, isSent, id: message.id,
 		jid: message.collection.chatbox.get("jid"), origin_id: message.get("origin_id") });
 
+	// Without an entry, it has been applied before, and a later change may have followed.
+	function finishChange(model, isNew) {
+		store.removeItem(prefix + model.id);
+		if (isNew)
+			release(_converse, model);
+		if (model.collection)
+			model.destroy();
+	}
+
 	// origin_id tells the version, since the user may have corrected the message meanwhile.
 	function confirm(message, origin_id) {
 		if (!message.collection || !message.get("delivery") || message.get("origin_id") !== origin_id)
 			return;
 		tellTabs(message, true);
+		if (message.get("change"))
+			return finishChange(message, readEntry(message));
 		message.save({ delivery: null },
 			{ success: () => message.get("delivery") || store.removeItem(prefix + message.id) });
 	}
@@ -128,7 +133,7 @@ export function addOutbox(_converse, env) {
 	// Gives the connection, once the chat can use it.
 	async function ready(chat) {
 		for (;;) {
-			const link = await connected();
+			const link = await connection.next();
 
 			await chat.initialized;
 			while (link.isOpen && isRoom(chat) && !chat.isEntered())
@@ -147,7 +152,8 @@ export function addOutbox(_converse, env) {
 			link = await ready(chat);
 			if (!isRoom(chat))
 				message.set({ from: _converse.session.get("jid") });
-			stanza = await Promise.race([createMessageStanza.call(chat, message), link.closed]);
+			stanza = await Promise.race([link.closed, message.get("change")
+				? changeStanza(chat, message) : createMessageStanza.call(chat, message)]);
 		} while (!link.isOpen);
 		if (!queued.delete(message) || !message.collection)
 			return;
@@ -160,23 +166,67 @@ export function addOutbox(_converse, env) {
 			message.get("delivery") === "waiting" && confirm(message, origin_id));
 	}
 
+	// Later messages don't wait for a file.
+	async function transmitFile(chat, message) {
+		const attrs = await upload(_converse, env, connection, message);
+
+		if (!queued.delete(message) || !message.collection)
+			return;
+		sendLater(chat, await chat.createMessage(attrs));
+		discard(message);
+	}
+
 	function sendLater(chat, message) {
+		const fail = (problem) => {
+			console.warn(problem);
+			queued.delete(message);
+			if (message.collection)
+				message.save({ delivery: "unsent",
+					...problem?.code === "refused" && { error_text: problem.message } });
+		};
+
 		message.save({ delivery: "waiting" });
 		writeEntry(message);
 		queued.add(message);
-		inTurn(chat, () => transmit(chat, message).catch((problem) => {
-			console.warn(problem);
-			queued.delete(message);
-			message.save({ delivery: "unsent" });
-		}));
+		if (message.get("is_upload"))
+			transmitFile(chat, message).catch(fail);
+		else
+			inTurn(chat, () => transmit(chat, message).catch(fail));
+	}
+
+	function hasRoom() {
+		if (keys().length >= MAX_ENTRIES)
+			api.alert("error", t("unsent"), t("outbox_full", { n: MAX_ENTRIES }));
+		return keys().length < MAX_ENTRIES;
+	}
+
+	async function add(chat, attrs, file) {
+		if (hasRoom())
+			sendLater(chat, Object.assign(await chat.createMessage(attrs), { file }));
+	}
+
+	// For a room that the user has lost. Gives the texts that she has written.
+	function forget(jid) {
+		const entries = keys().map((key) => ({ key, ...parse(store.getItem(key)) }))
+			.filter((entry) => entry.jid === jid);
+
+		entries.forEach(({ key }) => store.removeItem(key));
+		return entries.flatMap(({ attrs }) => attrs.plaintext ?? attrs.body ?? []);
 	}
 
 	// It keeps its ids, so that a recipient who has it after all can tell.
-	function sendAgain(message) {
+	async function sendAgain(message) {
 		const { chatbox } = message.collection;
 
+		if (message.get("is_upload") && !message.file) {
+			message.file = await chooseFile();
+			if (!message.file || !message.collection)
+				return;
+			message.set({ body: message.file.name, message: message.file.name });
+		}
 		tellTabs(message, false);
-		message.set(message.get("edited") ? NO_ERROR : { ...NO_ERROR, time: timeAtEnd(chatbox) });
+		message.set(message.get("edited") || message.get("change") ? NO_ERROR
+			: { ...NO_ERROR, time: timeAtEnd(chatbox) });
 		sendLater(chatbox, message);
 	}
 
@@ -247,7 +297,9 @@ export function addOutbox(_converse, env) {
 		// It must not leave with a resumed session. Converse counts stanzas, so a ping replaces it.
 		_converse.session.save({ unacked_stanzas: unacked().map((stanza) =>
 			stanza.includes(data.origin_id) ? ping(u.getUniqueId()).toString() : stanza) });
-		if (data.isSent)
+		if (data.isSent && message.get("change"))
+			finishChange(message, true);
+		else if (data.isSent)
 			message.set({ delivery: null });
 		else if (!message.get("edited"))
 			message.collection.remove(message);
@@ -262,10 +314,12 @@ export function addOutbox(_converse, env) {
 
 		// Without a message as the result, the form keeps the text.
 		prototype.sendMessage = function (attrs) {
-			return keys().length < MAX_ENTRIES ? sendMessage.call(this, attrs)
-				: api.alert("error", t("unsent"), t("outbox_full", { n: MAX_ENTRIES }));
+			return hasRoom() ? sendMessage.call(this, attrs) : undefined;
 		};
 		prototype.createMessageStanza = function (message) {
+			// An edited reply has lost its quote, but Converse would still cut that much from it.
+			if (message.get("edited"))
+				message.set({ fallback: null });
 			sendLater(this, message);
 			return QUEUED;
 		};
@@ -276,6 +330,8 @@ export function addOutbox(_converse, env) {
 			return;
 		chat.messages.on("change:error_condition", (message, condition) =>
 			condition && message.get("delivery") && message.save({ delivery: "unsent" }));
+		chat.messages.on("copied", confirm);
+		chat.messages.on("change:retracted", (message) => confirm(message, message.get("origin_id")));
 		settle(chat).catch(console.warn);
 	});
 	api.listen.on("chatReconnected", (chat) => void settle(chat).catch(console.warn));
@@ -292,4 +348,5 @@ export function addOutbox(_converse, env) {
 	});
 	drawStates(_converse, env, sendAgain, discard);
 	allowWritingOffline(_converse);
+	return { add, discard, forget };
 }

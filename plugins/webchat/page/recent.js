@@ -4,13 +4,15 @@ import { el, language, t } from "./lib/parts.js";
 import { storage } from "./lib/storage.js";
 import { isRoom } from "./archive.js";
 import { isNarrow } from "./back.js";
+import { describeChange } from "./own-changes.js";
 import { MAX_COUNT, isVisible, messagesOf, unreadOf } from "./unread.js";
 
 const SHOWN_KEY = "meerkat-shown";
 
 function preview(chat, message) {
-	const text = message.get("is_encrypted") ? message.get("plaintext") ?? t("encrypted")
-		: message.get("body");
+	const text = message.get("change") ? describeChange(message)
+		: message.get("is_encrypted") && !message.get("plaintext") ? t("encrypted")
+		: message.getMessageText();
 	const isFile = text === message.get("oob_url") || text.startsWith("aesgcm://");
 	const label = message.get("delivery") ? t(message.get("delivery"))
 		: isRoom(chat) && message.getDisplayName();
@@ -60,7 +62,8 @@ export function showRecent({ api, state, exports, labels }, { dayjs, html, rende
 		</converse-avatar>
 		<bdi class="name">${chat.getDisplayName()}</bdi>
 		<time>${last && shortTime(last.get("time"))}</time>
-		<bdi class="preview ${unsent ? "unsent" : ""}">${last && preview(chat, unsent ?? last)}</bdi>
+		<bdi class="preview ${unsent ? "unsent" : ""}">${
+			(unsent ?? last) && preview(chat, unsent ?? last)}</bdi>
 		${unreadOf(chat) ? html`<span class="count" role="img"
 			aria-label=${t("unread", { n: countOf(chat) })}>${countOf(chat)}</span>` : ""}
 	</button>`;
@@ -73,7 +76,8 @@ export function showRecent({ api, state, exports, labels }, { dayjs, html, rende
 			.filter((chat) => (isRoom(chat) || chat.get("type") === "chatbox") && chat.messages &&
 				!chat.get("closed"))
 			.map((chat) => ({ chat, last: messagesOf(chat).findLast(isVisible),
-				unsent: messagesOf(chat).findLast((m) => m.get("delivery") === "unsent") }))
+				unsent: chat.messages.models.findLast((m) =>
+					m.get("delivery") === "unsent") }))
 			.sort((a, b) => timeOf(b).localeCompare(timeOf(a)))
 			.map((entry) => {
 				places.set(entry.chat, places.get(entry.chat) ?? el("li"));

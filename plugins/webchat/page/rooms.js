@@ -5,7 +5,7 @@ import { el, t } from "./lib/parts.js";
 
 const SHOWS_ADDRESSES = "100", IS_LOGGED = "170";      // status codes of XEP-0045
 
-function afterDrawing(api, name, change) {
+export function afterDrawing(api, name, change) {
 	const { prototype } = api.elements.registry[name], { updated } = prototype;
 
 	prototype.updated = function (...args) {
@@ -14,8 +14,17 @@ function afterDrawing(api, name, change) {
 	};
 }
 
+// Converse also keeps former members, and all authors of the history.
+const isListed = (occupant) => occupant.isMember() || occupant.get("presence") === "online";
+
 function tidyMembers({ api, exports }) {
-	const { initOccupants, createAffiliationChangeMessage } = exports.MUC.prototype;
+	const { initOccupants, clearOccupantsCache, createAffiliationChangeMessage } = exports.MUC.prototype;
+
+	// Before she enters again. The room does not tell who has gone meanwhile.
+	exports.MUC.prototype.clearOccupantsCache = function () {
+		clearOccupantsCache.call(this);
+		this.occupants.forEach((occupant) => occupant.save({ presence: "offline" }));
+	};
 
 	// Converse would list a member who enters or has written beside the entry from the room's list.
 	exports.MUC.prototype.initOccupants = function () {
@@ -43,11 +52,13 @@ function tidyMembers({ api, exports }) {
 		list.querySelector(".occupants-heading:not(.members)")
 			?.replaceWith(el("span", { class: "occupants-heading sidebar-heading members" }));
 		list.querySelector(".members")?.replaceChildren(t("members",
-			{ n: list.model.occupants.length }));
+			{ n: list.model.occupants.filter(isListed).length }));
 	});
-	// chat.css chooses one badge by this.
-	afterDrawing(api, "converse-muc-occupant-list-item",
-		(item) => item.dataset.affiliation = item.model.get("affiliation"));
+	afterDrawing(api, "converse-muc-occupant-list-item", (item) => {
+		item.hidden = !isListed(item.model);
+		// chat.css chooses one badge by this.
+		item.dataset.affiliation = item.model.get("affiliation");
+	});
 }
 
 export function adaptRooms({ api, state, exports }) {

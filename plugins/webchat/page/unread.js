@@ -1,7 +1,7 @@
 // Counts the unread messages that come from an archive, which Converse takes for read, and shares with the
 // user's other devices what she has read (XEP-0490).
 
-import { idKey, isGap, isRoom } from "./archive.js";
+import { compareIds, idKey, isGap, isRoom } from "./archive.js";
 
 const NODE = "urn:xmpp:mds:displayed:0", PUBSUB = "http://jabber.org/protocol/pubsub";
 const OPTIONS = { FORM_TYPE: PUBSUB + "#publish-options", "pubsub#persist_items": "true",
@@ -11,9 +11,9 @@ const SETTLE_MS = 300;
 export const MAX_COUNT = 99;                   // more are not fetched just to be counted
 
 export const unreadOf = (chat) => chat.get(isRoom(chat) ? "num_unread_general" : "num_unread") ?? 0;
-// Without notices, errors and the placeholders for older history.
+// Without notices, errors, changes and the placeholders for older history.
 export const messagesOf = (chat) => chat.messages.filter((m) =>
-	chat.isChatMessage(m) && (m.get("body") || m.get("plaintext")));
+	chat.isChatMessage(m) && (m.get("body") || m.get("plaintext") || m.isRetracted()));
 export const isVisible = (message) => !message.get("retracted") && !message.get("moderated");
 
 // Gives noteRead(jid, id), for a marker (XEP-0333) that another device has sent.
@@ -35,12 +35,14 @@ export function followReading(_converse, { stx }) {
 			</x></publish-options></pubsub></iq>`).catch(console.warn);
 	}
 
-	// The messages after the last one that the user has written or read.
+	// The messages after the last one that the user has written or read. Another device may have marked
+	// any entry of the archive, such as a reaction.
 	function count(chat) {
 		const jid = chat.get("jid"), messages = messagesOf(chat);
 		const ids = [published.get(jid), marked.get(jid), chat.get("read_id")].filter(Boolean);
 		const at = messages.findLastIndex((m) => m.get("sender") === "me" ||
-			ids.includes(idOf(chat, m)) || ids.includes(m.get("msgid")) || ids.includes(m.id));
+			ids.includes(idOf(chat, m)) || ids.includes(m.get("msgid")) || ids.includes(m.id) ||
+			compareIds(idOf(chat, m), published.get(jid)) < 0);
 		const isShown = !chat.isHidden(), read = isShown ? messages.at(-1) : messages[at];
 		const n = isShown ? 0 : messages.slice(at + 1).filter(isVisible).length;
 		const all = chat.messages.models;
@@ -101,7 +103,7 @@ export function followReading(_converse, { stx }) {
 	for (const event of ["connected", "reconnected"])
 		api.listen.on(event, () => void fetchPositions());
 	api.listen.on("afterMessagesFetched", (chat) => {
-		chat.messages.on("add", () => countSoon(chat));
+		chat.messages.on("add change:retracted", () => countSoon(chat));
 		chat.on("change:hidden", () => countSoon(chat));
 		chat.ui.on("change:scrolled", () => countSoon(chat));
 		countSoon(chat);               // the positions may have come first

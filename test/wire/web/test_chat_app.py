@@ -134,11 +134,8 @@ def test_the_empty_pane_leads_to_a_private_group(s, b, online):
     axe.check(b)
     b.says("Eve")
     b.press("Start a group")
-    b.until("[...document.querySelectorAll('.modal label')]"
-            ".some((e) => /^Bart/.test(e.innerText) && !e.click())")
-    # A dialog that is still fading in does not close, and its backdrop stays.
-    b.until("[...document.querySelectorAll('.modal[aria-hidden=false] form.confirm')].some((f) => "
-            "(f.elements.reason.value = 'Garden') && !f.requestSubmit())")
+    b.click("[...document.querySelectorAll('dialog label')].find((e) => /^Bart/.test(e.innerText))")
+    b.submit("dialog", name="Garden")
     b.until("!!document.querySelector('converse-muc .chat-textarea')")
     room = Room(b.until("document.querySelector('#recent li button')?.dataset.jid"))
     until(lambda: {"muc_membersonly", "muc_nonanonymous", "muc_persistent"} <= set(room.disco(phone)[1]))
