@@ -8,6 +8,8 @@ function label() {
 		Object.assign(arrow, { role: "button", tabIndex: 0, ariaLabel: t("back") });
 		arrow.addEventListener("keydown", ({ key }) => ["Enter", " "].includes(key) && arrow.click());
 	}
+	for (const arrow of document.querySelectorAll(".sidebar-occupant .back-button"))
+		arrow.ariaLabel = arrow.nextElementSibling?.textContent;
 	// Their labels name the field, where HTML wants an id.
 	for (const text of document.querySelectorAll(".modal label[for]"))
 		if (text.control === null)
