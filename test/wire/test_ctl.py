@@ -181,7 +181,9 @@ def test_commands_describes_all_of_them(s):
     assert rows["account check"]["args"] == [
         {"name": "jid", "type": "jid", "optional": False, "doc": "the account's bare JID"},
         {"name": "password", "type": "secret", "optional": True,
-         "doc": "also check this password"}]
+         "doc": "also check this password"},
+        {"name": "kept-since", "type": "text", "optional": True,
+         "doc": "also check that it was not removed after a time, such as 2026-12-30T07:40:40Z"}]
     assert rows["reload"]["args"][0]["type"] == "flag"
     assert rows["status"]["args"] == [] and rows["status"]["plugin"] == ""
 
