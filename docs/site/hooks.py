@@ -115,6 +115,12 @@ def on_page_markdown(markdown: str, page: Any, **_: Any) -> str:
     return LINK.sub(keep_or_unlink, markdown)
 
 
+def on_page_content(content: str, **_: Any) -> str:
+    """Lets a table's long list of values, or LDAP filter, wrap, so that all columns stay on the screen."""
+    return re.sub(r"<td>.*?</td>", lambda cell: re.sub(r"[|)=](?=[\w(%])(?![^<>]*>)", r"\g<0><wbr>", cell[0]),
+                  content)
+
+
 def check_links(site: Path) -> None:
     """MkDocs 1.4 checks neither anchors nor the theme's links."""
     pages = {str(path.relative_to(site)): path.read_text("utf-8") for path in site.rglob("*.html")}

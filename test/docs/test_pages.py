@@ -47,6 +47,16 @@ def test_the_reference_has_the_metrics_of_a_running_server(server):
     assert [name for name in shown if name not in declared and name + "_total" not in declared] == []
 
 
+def test_pages_that_settings_and_programs_name_exist():
+    folders = "auth", "cluster", "core", "debian", "etc", "plugins", "rpm", "storage"
+    named = {(page, str(file.relative_to(ROOT)))
+             for folder in folders for file in (ROOT / folder).rglob("*")
+             if file.is_file() and file.suffix != ".md" and "node_modules" not in file.parts
+             for page in re.findall(r"\bdocs/[a-z/-]+\.md", file.read_text("latin-1"))}
+    assert "etc/meerkat.yml" in {file for _, file in named}
+    assert [pair for pair in named if not (ROOT / pair[0]).exists()] == []
+
+
 def test_the_doap_file_names_the_specifications():
     xeps = ET.parse(ROOT / "docs/reference/meerkat.doap").iter("{https://linkmauve.fr/ns/xmpp-doap#}xep")
     urls = [url for xep in xeps for url in xep.attrib.values()]

@@ -65,6 +65,12 @@ def test_questions_find_their_answers(site, reader):
     assert "docs/trouble/durability.html#a-full-disk" in reader.run("return " + best)
     for question, answer in {
             "How do I restore a deleted account?": "docs/operate/backup.html#restoring-one-account",
+            "How do I add a new user": "docs/people/accounts.html#accounts",
+            "list all users": "docs/people/accounts.html#accounts",
+            "delete a user": "docs/people/accounts.html#accounts",
+            "back up the server": "docs/operate/backup.html#making-a-backup",
+            "how to update": "docs/operate/upgrading.html#upgrading",
+            "Address already in use": "docs/trouble/troubleshooting.html#the-server-does-not-start",
             "takeover_wait": "docs/cluster/cluster-faults.html#settings",
             "postgres failover": "docs/cluster/database-failover.html#when-the-database-fails-over",
             "fail2b": "docs/security/abuse.html#fail2ban"}.items():
@@ -80,3 +86,11 @@ def test_pages_fit_a_phone(site, reader):
     for page in ("index", "about", "docs/cluster/cluster-faults", "docs/reference/settings"):
         reader.open((site / (page + ".html")).as_uri())
         assert reader.run("return document.documentElement.scrollWidth") <= 360, page
+
+
+@pytest.mark.outside("starts a browser")
+def test_the_meanings_of_settings_stay_on_the_screen(site, reader):
+    reader.emulate(1280, 800)
+    reader.open((site / "docs/reference/settings.html").as_uri())
+    assert reader.run("return [...document.querySelectorAll('.table')]"
+                      ".filter(t => t.scrollWidth > t.clientWidth).map(t => t.innerText.slice(0, 80))") == []

@@ -4,21 +4,22 @@
 const MOST_RESULTS = 30;
 const EXCERPT_WORDS = 40;
 
-// Words that readers search for, and the manual's words for them.
-const SYNONYMS = new Map(Object.entries({
-  "2fa": "factor", mfa: "factor", android: "phone", iphone: "phone", mobile: "phone", cert: "certificate",
-  ssl: "tls", config: "settings", db: "database", postgres: "postgresql", ram: "memory", sso: "sign",
-}));
+// A word of the query also finds the others of its group.
+const SYNONYMS = `2fa mfa factor, phone android iphone mobile, certificate cert, tls ssl https, settings config configure,
+  database db, postgresql postgres, memory ram, sso sign, account user, create add new, delete remove erase,
+  upgrade update, room channel muc, administrator admin, lock suspend disable deactivate, ban block, larger increase raise,
+  file upload attachment, history archive, contact roster, notification push, migrate move, monitor metrics prometheus`;
 
 // So "limits.memory" and "max_size" are found by their parts too.
 lunr.tokenizer.separator = /[^\p{L}\p{N}]+/u;
 
 const stem = (word) => lunr.stemmer(new lunr.Token(word)).toString();
 const words = (text) => lunr.tokenizer(text).filter(lunr.stopWordFilter).map(String);
+const groups = SYNONYMS.split(",").map((group) => words(group).map(stem));
 
 // The manual's answers come before the details in the source tree. The home page only has questions.
 function weight(url) {
-  if (url.startsWith("docs/reference/")) return 0.7;
+  if (url.startsWith("docs/reference/")) return 0.45;
   if (url.startsWith("docs/")) return 1;
   return /^(index\.html|test\/)/.test(url) ? 0.2 : 0.5;
 }
@@ -37,17 +38,38 @@ const index = lunr(function () {
   sections.forEach((section, id) => this.add({ ...section, id }));
 });
 
-function search(query, terms) {
+// For each section, its best score for the term or a synonym.
+function scores(term) {
+  const best = new Map();
+  for (const word of groups.find((group) => group.includes(term)) ?? [term]) {
+    const wildcard = word in index.invertedIndex ? 0 : lunr.Query.wildcard.TRAILING;
+    for (const { ref, score, matchData } of index.query((q) => q.term(word, { wildcard }))) {
+      const was = best.get(ref) ?? { score: 0, terms: [], isAsked: false };
+      best.set(ref, {
+        score: Math.max(was.score, word === term ? score : score * 0.9),
+        terms: [...was.terms, ...Object.keys(matchData.metadata)],
+        isAsked: was.isAsked || Object.values(matchData.metadata).some((fields) => "asked" in fields),
+      });
+    }
+  }
+  return best;
+}
+
+function search(query) {
   const phrase = query.trim().toLowerCase();
   // A setting's name or a line of the log is best found where it stands literally.
   const isLiteral = (section) => /[\s._-]/.test(phrase) && section.text.toLowerCase().includes(phrase);
-  const hits = index.query((q) => {
-    for (const term of terms) q.term(term, { wildcard: term in index.invertedIndex ? 0 : lunr.Query.wildcard.TRAILING });
+  const terms = words(phrase.replace(/\bback(?:ing)?( \w+)? up\b/, "backup$1")).map(stem);
+  const each = [...new Set(terms)].map(scores);
+  const hits = [...new Set(each.flatMap((best) => [...best.keys()]))].map((ref) => {
+    const section = sections[ref];
+    const found = each.flatMap((best) => best.get(ref) ?? []);
+    const sum = found.reduce((all, { score }) => all + score, 0);
+    // Words such as "add" and "user" are too common to score well, unless the home page asks just that.
+    const isAsked = found.filter((one) => one.isAsked).length === each.length;
+    const score = sum * weight(section.url) * found.length * (isLiteral(section) ? 3 : 1) * (isAsked ? 4 : 1);
+    return { section, score, terms: found.flatMap((one) => one.terms) };
   });
-  for (const hit of hits) {
-    const section = sections[hit.ref];
-    hit.score *= weight(section.url) * Object.keys(hit.matchData.metadata).length * (isLiteral(section) ? 3 : 1);
-  }
   return hits.sort((a, b) => b.score - a.score);
 }
 
@@ -73,12 +95,11 @@ function excerpt(text, terms) {
 }
 
 function show(query) {
-  const terms = words(query).flatMap((word) => (SYNONYMS.has(word) ? [word, SYNONYMS.get(word)] : word)).map(stem);
-  const hits = terms.length ? search(query, terms) : [];
+  const hits = search(query);
   const items = hits.slice(0, MOST_RESULTS).map((hit) => {
-    const { url, page, title, text } = sections[hit.ref];
+    const { url, page, title, text } = hit.section;
     const link = element("a", { href: url }, page === title ? title : `${page}: ${title}`);
-    return element("li", {}, link, excerpt(text, Object.keys(hit.matchData.metadata)));
+    return element("li", {}, link, excerpt(text, hit.terms));
   });
   document.getElementById("results").replaceChildren(...items);
   document.getElementById("status").textContent =
