@@ -175,17 +175,22 @@ static struct wish wish_of(const struct mk_cmd *c, enum what what)
 }
 
 /* Reads the command's room. On failure, fails the command and returns NULL. */
-static struct room *read_room(struct mk_cmd *c, struct mk_store *st, int *err)
+static struct room *read_room_with(struct mk_cmd *c, struct mk_store *st, const struct mk_jid *only, int *err)
 {
 	const struct mk_jid *jid = mk_cmd_arg_jid(c, "room");
 	struct room *r = NULL;
 
-	*err = mk_claim_domain(jid).n != 0 ? room_read(st, jid, &r, NULL) : 0;
+	*err = mk_claim_domain(jid).n != 0 ? room_read_with(st, jid, only, &r, NULL) : 0;
 	if (*err < 0)
 		*err = cmd_storage_error(c, *err);
 	else if (r == NULL)
 		*err = mk_cmd_fail(c, -MK_ENOENT, "there is no such room");
 	return r;
+}
+
+static struct room *read_room(struct mk_cmd *c, struct mk_store *st, int *err)
+{
+	return read_room_with(c, st, NULL, err);
 }
 
 /* `muc-light info` prints roomname as name. */
@@ -365,13 +370,18 @@ COMMAND_AT(MK_CMD_THIS_REGION, list, "muc-light list", "GET /domains/{domain}/li
 	if (err == 0 && user == NULL && n == most)
 		err = look_behind(c, st, service, rooms[n - 1]);
 	line = mk_arena_alloc(mk_store_arena(st), (n + 1) * sizeof *line);
-	if (err == 0)
-		err = rooms_describe(i, st, service, rooms, n, line);
-	mk_jid_unref(&service);
-	for (uint32_t k = 0; err == 0 && k < n; k++) {
-		const char *room = mk_arena_strndup(mk_store_arena(st), line[k].room.p, line[k].room.n);
-		if (line[k].version == 0 || (after != NULL && strcmp(room, mk_jid_full(after)) <= 0) ||
-		    is_filtered_out(c, room, line[k].name))
+	for (uint32_t k = 0, described = 0; err == 0 && k < n; k++) {
+		const char *room = mk_arena_strndup(mk_store_arena(st), rooms[k].p, rooms[k].n);
+		if (after != NULL && strcmp(room, mk_jid_full(after)) <= 0)
+			continue;
+		/* Only what the page needs, which is unknown with a filter. */
+		if (k >= described) {
+			const bool is_cut = mk_cmd_arg(c, "filter") == NULL && most < n - k;
+
+			described = is_cut ? k + (uint32_t)most + 1 : n;
+			err = rooms_describe(i, st, service, rooms + k, described - k, line + k);
+		}
+		if (err < 0 || line[k].version == 0 || is_filtered_out(c, room, line[k].name))
 			continue;
 		if (most == 0) {
 			mk_cmd_more(c, last);
@@ -383,6 +393,7 @@ COMMAND_AT(MK_CMD_THIS_REGION, list, "muc-light list", "GET /domains/{domain}/li
 		mk_cmd_str(c, "name", mk_arena_strndup(mk_store_arena(st), line[k].name.p, line[k].name.n));
 		most--;
 	}
+	mk_jid_unref(&service);
 	return err < 0 ? cmd_storage_error(c, err) : 0;
 }
 
@@ -600,10 +611,11 @@ static bool may_know(struct mk_inst *i, const struct mk_cmd *c)
 }
 
 /* The room, if the user is in it; NULL after a failure that is told. */
-static struct room *read_own_room(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, int *err)
+static struct room *read_own_room(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, bool with_others,
+	int *err)
 {
 	const struct mk_jid *user = mk_cmd_arg_jid(c, "user");
-	struct room *r = read_room(c, st, err);
+	struct room *r = read_room_with(c, st, with_others ? NULL : user, err);
 
 	if (r == NULL || affs_of(&r->occupants, user) != AFF_NONE)
 		return r;
@@ -619,7 +631,7 @@ MEMBER_COMMAND(member, "muc-light member", "GET /accounts/{user}/light-rooms/{ro
 	member_args, .result = "affiliation, name, data:object")
 {
 	int err;
-	struct room *r = read_own_room(i, c, st, &err);
+	struct room *r = read_own_room(i, c, st, false, &err);
 
 	if (r == NULL)
 		return err;
@@ -638,7 +650,7 @@ MEMBER_COMMAND(change, "muc-light change", "PATCH /accounts/{user}/light-rooms/{
 	change_args, .result = NULL)
 {
 	int err;
-	struct room *r = read_own_room(i, c, st, &err);
+	struct room *r = read_own_room(i, c, st, false, &err);
 
 	if (r == NULL)
 		return err;
@@ -771,7 +783,7 @@ MEMBER_COMMAND(members, "muc-light members", "GET /accounts/{user}/light-rooms/{
 	.result = "[jid, affiliation, name, picture]")
 {
 	int err;
-	struct room *r = read_own_room(i, c, st, &err);
+	struct room *r = read_own_room(i, c, st, true, &err);
 
 	if (r == NULL)
 		return err;
@@ -791,7 +803,7 @@ static int move_member(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st,
 	enum aff to)
 {
 	int err;
-	struct room *r = read_own_room(i, c, st, &err);
+	struct room *r = read_own_room(i, c, st, true, &err);
 
 	if (r == NULL)
 		return err;
@@ -836,7 +848,7 @@ MEMBER_COMMAND(moderate, "muc-light moderate", "DELETE /accounts/{user}/light-ro
 	"Lets an owner delete anybody's message for everybody.", moderate_args, .result = NULL)
 {
 	int err;
-	struct room *r = read_own_room(i, c, st, &err);
+	struct room *r = read_own_room(i, c, st, true, &err);
 
 	if (r == NULL)
 		return err;
@@ -866,7 +878,7 @@ MEMBER_COMMAND(configure, "muc-light configure", "PATCH /accounts/{user}/light-r
 	const struct mk_elem *fields;
 	struct wish w;
 	int err;
-	struct room *r = read_own_room(i, c, st, &err);
+	struct room *r = read_own_room(i, c, st, false, &err);
 
 	if (r == NULL)
 		return err;

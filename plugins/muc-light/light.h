@@ -78,6 +78,9 @@ extern const struct mk_table *const light_tables[];
 int room_read(struct mk_store *st, const struct mk_jid *jid, struct room **out, uint64_t *row);
 /* In the job's arena. NULL: there is none, or storage has failed. */
 const struct mk_elem *room_read_config(struct mk_store *st, const struct mk_jid *jid);
+/* only: the one member whom the result has if she is in the room, or NULL for all. */
+int room_read_with(struct mk_store *st, const struct mk_jid *jid, const struct mk_jid *only,
+	struct room **out, uint64_t *row);
 /* The user's enum aff, without reading the other members; or an error. */
 int occupant_read(struct mk_store *st, const struct mk_jid *room, const struct mk_jid *user);
 /* Replaces before, from room_read, with after; either may be NULL. -MK_ECONFLICT: the room has changed

@@ -131,7 +131,25 @@ const struct mk_elem *room_read_config(struct mk_store *st, const struct mk_jid 
 	return mk_get(st, &room_table, key, &row) == MK_STORE_OK ? config_in(mk_store_arena(st), &row) : NULL;
 }
 
+static int one_occupant_read(struct mk_store *st, const struct mk_jid *room, const struct mk_jid *user,
+	struct affs *out)
+{
+	const int is = occupant_read(st, room, user);
+	struct mk_jid *bare = mk_jid_to_bare(user);
+
+	if (is > AFF_NONE)
+		affs_add(out, bare, (enum aff)is, 0);
+	mk_jid_unref(&bare);
+	return is;
+}
+
 int room_read(struct mk_store *st, const struct mk_jid *jid, struct room **out, uint64_t *row)
+{
+	return room_read_with(st, jid, NULL, out, row);
+}
+
+int room_read_with(struct mk_store *st, const struct mk_jid *jid, const struct mk_jid *only,
+	struct room **out, uint64_t *row)
 {
 	const struct mk_value key[2] = { mk_text(mk_claim_domain(jid)), mk_textz(mk_jid_full(jid)) };
 	struct affs occupants = { 0 };
@@ -145,7 +163,8 @@ int room_read(struct mk_store *st, const struct mk_jid *jid, struct room **out, 
 	s = mk_get(st, &room_table, key, &found);
 	if (s != MK_STORE_OK)
 		return mk_store_failure(s);
-	err = occupants_read(st, jid, &occupants);
+	err = only != NULL ? one_occupant_read(st, jid, only, &occupants)
+		: occupants_read(st, jid, &occupants);
 	if (err < 0) {
 		affs_clear(&occupants);
 		return err;
