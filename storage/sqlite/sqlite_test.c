@@ -13,6 +13,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/resource.h>
+#include <sys/sendfile.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -607,10 +608,26 @@ static void write_large_transaction(const char *end)
 	conn_fini(&c);
 }
 
+/* Returns the path of the copy, until the next call. */
+static const char *copy_file(const char *suffix)
+{
+	static char path[128];
+
+	snprintf(path, sizeof path, "%s%s", file, suffix);
+	const int from = open(path, O_RDONLY);
+
+	snprintf(path, sizeof path, "%s/copy%s", folder, suffix);
+	const int to = open(path, O_WRONLY | O_CREAT, 0600);
+
+	assert_true(sendfile(to, from, NULL, 1 << 30) > 0);
+	close(from);
+	close(to);
+	return path;
+}
+
 static void test_large_transactions_are_recovered_from_the_log(void **)
 {
 	struct mk_backend_conn copy = { 0 };
-	struct mk_buf command = { 0 };
 	sqlite3 *h;
 
 	/* This connection keeps the others from emptying the log when they close. */
@@ -619,15 +636,11 @@ static void test_large_transactions_are_recovered_from_the_log(void **)
 		NULL), SQLITE_OK);
 	write_large_transaction("ROLLBACK");
 	write_large_transaction("COMMIT");
-	mk_buf_printf(&command, "cd %s && cp meerkat.db copy && cp meerkat.db-wal copy-wal", folder);
-	assert_int_equal(system(mk_buf_z(&command)), 0);
+	copy_file("-wal");
+	assert_int_equal(sqlite3_open(copy_file(""), &copy.h), SQLITE_OK);
 	sqlite3_close(h);
-	mk_buf_clear(&command);
-	mk_buf_printf(&command, "%s/copy", folder);
-	assert_int_equal(sqlite3_open(mk_buf_z(&command), &copy.h), SQLITE_OK);
 	assert_int_equal(conn_ask(&copy, "SELECT sum(n) FROM large"), 2 + 500 + 1);
 	sqlite3_close(copy.h);
-	mk_buf_free(&command);
 }
 
 static void no_log(const char *line, size_t n)
