@@ -31,6 +31,7 @@
 #include "quarantine/quarantine.h"
 #include "session/sender.h"
 #include "session/tables.h"
+#include "session/trace.h"
 #include "route/unchecked.h"
 #include "store/journal.h"
 #include "base/ban.h"
@@ -801,8 +802,10 @@ static void deliver(struct mk_parcel *p, struct mk_entity *e)
 			return;
 		}
 	}
-	if (MK_UNLIKELY(s->match == MK_M_ERROR))
+	if (MK_UNLIKELY(s->match == MK_M_ERROR)) {
+		mk_trace_error(s, p->to);
 		mk_send_note_arrival(s, p->to);
+	}
 	if (d == NULL) {
 		if (mk_claim_any(p->to, &at)) {
 			mk_claimed(p, &at, e);

@@ -14,5 +14,7 @@ void mk_trace_set(const char *bare);
 void mk_trace_verdict(const struct mk_event *e, const struct mk_inst *i, enum mk_verdict v);
 /* At the end of a stanza's chain, in case no handler has decided. */
 void mk_trace_end(const struct mk_event *e, enum mk_verdict v);
+/* The error s is routed to `to`. Its line has the addresses of the message that it answers. */
+void mk_trace_error(const struct mk_stanza *s, const struct mk_jid *to);
 
 #endif

@@ -467,6 +467,22 @@ def test_a_trace_ends_with_the_verdict(s, connect):
         assert "plugin=%s " % plugin in lines[-1] and "verdict=" + verdict in lines[-1], "\n".join(lines)
 
 
+def test_a_trace_ends_with_the_error_that_the_sender_gets(make_server, connect):
+    s = make_server({"host_types": {"people": {"plugins": {"muc": {"host": "rooms.@HOST@"}}}}})
+    sender = connect(s.account(), server=s, presence="")
+    s.ctl("muc", "create", "hall@rooms." + s.domain, s.account().jid)
+    s.ctl("trace", sender.account.jid)
+    for to, type_, plugin, error in [("hall@rooms." + s.domain, "groupchat", "muc", "not-acceptable"),
+                                     ("bob@typo.test", "chat", None, "remote-server-not-found"),
+                                     ("nobody@" + s.domain, "chat", "offline", "service-unavailable")]:
+        sender.send("<message to='%s' type='%s' id='again'><body>hi</body></message>" % (to, type_))
+        sender.until(lambda e: e.get("id") == "again")
+        s.wait_log("id=again .*to=%s .*error=%s" % (to, error))
+        mk.fence(sender)
+        last = [x for x in s.log().splitlines() if "msg=trace" in x and " id=again " in x][-1]
+        assert "verdict=fail error=" + error in last and (plugin is None or "plugin=%s " % plugin in last)
+
+
 # ---- storage ---------------------------------------------------------------------------------
 
 
