@@ -20,6 +20,13 @@ static const char *public_url(const struct mk_files_svc *files, struct mk_inst *
 	return files->url(giver, a, object);
 }
 
+const char *upload_direct_object(struct mk_arena *a, const struct upload_slot *s)
+{
+	return mk_arena_printf(a, UPLOAD_DIRECT "%s/%s/%016llx/%s",
+		upload_mask_hash(a, upload_hash(a, s->user), s->domain, s->id), s->domain,
+		(unsigned long long)s->id, s->name);
+}
+
 int upload_direct_slot(struct mk_inst *i, struct mk_store *st, const struct upload_slot *s,
 	const char **put_out, const char **get_out)
 {
@@ -27,16 +34,13 @@ int upload_direct_slot(struct mk_inst *i, struct mk_store *st, const struct uplo
 	struct mk_inst *giver;
 	const struct mk_files_svc *files = store(i, &giver);
 	int64_t seconds = (s->until_ms - mk_wall_ms() + 999) / 1000;
-	const char *token = upload_mask_hash(a, upload_hash(a, s->user), s->domain, s->id);
-	const char *object;
+	const char *object = upload_direct_object(a, s);
 	int r;
 
 	if (files == NULL) {
 		mk_log(i, MK_ERROR, "the setting direct needs the plugin s3", NULL);
 		return -MK_EIO;
 	}
-	object = mk_arena_printf(a, UPLOAD_DIRECT "%s/%s/%016llx/%s", token,
-		s->domain, (unsigned long long)s->id, s->name);
 	if ((r = upload_reserve(i, st, s, object)) < 0)
 		return r;
 	upload_mark_bucket(i, st);

@@ -15,12 +15,12 @@ struct position {
 	bool is_open;
 };
 
-static void put_chunk(const struct upload_file *f, int64_t offset, struct mk_str bytes, struct mk_portable *p)
+static struct mk_elem *describe(struct mk_arena *a, const char *name, const struct upload_file *f,
+	struct mk_portable *p)
 {
 	struct position *at = mk_portable_state(p, sizeof *at);
-	struct mk_arena *a = mk_arena_new();
-	struct mk_elem *e = mk_elem_new(a, "chunk", NS_FILES);
-	char key[UPLOAD_KEY], *text = mk_arena_alloc(a, bytes.n / 3 * 4 + 5);
+	struct mk_elem *e = mk_elem_new(a, name, NS_FILES);
+	char key[UPLOAD_KEY];
 
 	if (!at->is_open)
 		mk_portable_open(p, mk_elem_new(a, "files", NS_FILES));
@@ -31,9 +31,30 @@ static void put_chunk(const struct upload_file *f, int64_t offset, struct mk_str
 		mk_elem_set_int(e, "id", f->id);
 	mk_elem_set(e, "type", f->type);
 	mk_elem_set_int(e, "size", f->size);
-	mk_elem_set_int(e, "offset", offset);
 	mk_elem_set_int(e, "expires", f->expires_ms);
+	return e;
+}
+
+static void put_chunk(const struct upload_file *f, int64_t offset, struct mk_str bytes, struct mk_portable *p)
+{
+	struct mk_arena *a = mk_arena_new();
+	struct mk_elem *e = describe(a, "chunk", f, p);
+	char *text = mk_arena_alloc(a, bytes.n / 3 * 4 + 5);
+
+	mk_elem_set_int(e, "offset", offset);
 	mk_elem_text_add(e, (struct mk_str){ text, mk_base64_encode(text, bytes.p, bytes.n) });
+	mk_portable_put(p, e);
+	mk_arena_free(&a);
+}
+
+/* The importing server may find the content in its bucket. */
+static void put_reference(const struct upload_file *f, struct mk_portable *p)
+{
+	struct mk_arena *a = mk_arena_new();
+	struct mk_elem *e = describe(a, "reference", f, p);
+
+	if (f->object != NULL)
+		mk_elem_set(e, "direct", "true");
 	mk_portable_put(p, e);
 	mk_arena_free(&a);
 }
@@ -59,6 +80,8 @@ static int put_file(struct mk_inst *i, struct mk_store *st, const struct upload_
 	}
 	mk_free(block);
 	upload_close(&bytes);
+	if (r == -MK_ENOENT && !is_outside)
+		put_reference(f, p);
 	mk_portable_left(p, r < 0, r == -MK_ENOENT ? "this node does not have them" : "they can't be read");
 	return is_outside && r != -MK_ENOENT ? r : 0;
 }
@@ -75,10 +98,14 @@ int upload_export(struct mk_inst *i, struct mk_store *st, const struct mk_jid *u
 		const struct upload_file *f = &files[k];
 
 		at->last_id = f->id;
-		if (f->object != NULL)
+		if (f->expires_ms != 0 && f->expires_ms <= mk_wall_ms())
+			continue;
+		if (f->object != NULL) {
+			put_reference(f, p);
 			mk_portable_left(p, 1, MK_EXPORT_IN_BUCKET);
-		else if (f->is_whole && (f->expires_ms == 0 || f->expires_ms > mk_wall_ms()))
+		} else if (f->is_whole) {
 			r = put_file(i, st, f, p);
+		}
 	}
 	if (n < FILES && at->is_open)
 		mk_portable_close(p);

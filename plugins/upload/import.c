@@ -5,7 +5,8 @@
  *	<chunk path='SLOT/NAME' type='image/png' size='300000' offset='0'>BASE64</chunk>
  * path is what followed the old server's prefix in the address. It is not stored: a file's id is a hash of
  * it. These ids are negative, so mk_uid makes none of them, and the quota of a day does not count them.
- * Meerkat's export adds `expires`, and the `id` of a file that was itself imported.
+ * Meerkat's export adds `expires`, and the `id` of a file that was itself imported. For a file whose
+ * content it lacks, it has a <reference/> with the same attributes, since that may be in the bucket.
  * Otherwise the files are like all others. Jobs only, except upload_import_path.
  */
 #include "upload.h"
@@ -125,30 +126,38 @@ static void take_exported(struct mk_arena *a, const struct mk_elem *e, struct up
 	}
 }
 
-static bool parse_chunk(struct mk_inst *i, struct mk_arena *a, const struct mk_jid *user,
-	const struct mk_elem *e, struct chunk *c)
+static bool parse_file(struct mk_inst *i, struct mk_arena *a, const struct mk_jid *user,
+	const struct mk_elem *e, struct upload_slot *s)
 {
 	const char *path = mk_elem_attr(e, "path"), *type = mk_elem_attr(e, "type");
-	struct mk_str text = mk_elem_text(e), domain = mk_jid_domain(user), local = mk_jid_local(user);
+	struct mk_str domain = mk_jid_domain(user), local = mk_jid_local(user);
 	int64_t size;
-	int n;
 
-	if (!mk_elem_is(e, "chunk", NS_FILES) || path == NULL || strchr(path, '/') == NULL || text.n == 0 ||
-	    mk_parse_int(mk_strz(mk_elem_attr(e, "size")), 1, INT64_MAX / 4, &size) < 0 ||
-	    mk_parse_int(mk_strz(mk_elem_attr(e, "offset")), 0, size - 1, &c->offset) < 0)
+	if (path == NULL || strchr(path, '/') == NULL ||
+	    mk_parse_int(mk_strz(mk_elem_attr(e, "size")), 1, INT64_MAX / 4, &size) < 0)
 		return false;
-	c->bytes = mk_arena_alloc(a, 3 * (text.n / 4) + 4);
-	n = mk_base64_decode(c->bytes, text.p, text.n);
-	if (n <= 0 || n > size - c->offset)
-		return false;
-	c->n = (size_t)n;
 	/* `keep` counts from now: the old server may have kept files for longer. */
-	c->slot = (struct upload_slot){ .id = id_of(path), .domain = mk_arena_strndup(a, domain.p, domain.n),
+	*s = (struct upload_slot){ .id = id_of(path), .domain = mk_arena_strndup(a, domain.p, domain.n),
 		.user = mk_arena_strndup(a, local.p, local.n), .name = name_of(a, path), .size = size,
 		.type = type != NULL && upload_type_ok(type) ? type : "application/octet-stream",
 		.expires_ms = upload_expiry(i) };
-	take_exported(a, e, &c->slot);
+	take_exported(a, e, s);
 	return true;
+}
+
+static bool parse_chunk(struct mk_inst *i, struct mk_arena *a, const struct mk_jid *user,
+	const struct mk_elem *e, struct chunk *c)
+{
+	struct mk_str text = mk_elem_text(e);
+	int n;
+
+	if (!mk_elem_is(e, "chunk", NS_FILES) || text.n == 0 || !parse_file(i, a, user, e, &c->slot) ||
+	    mk_parse_int(mk_strz(mk_elem_attr(e, "offset")), 0, c->slot.size - 1, &c->offset) < 0)
+		return false;
+	c->bytes = mk_arena_alloc(a, 3 * (text.n / 4) + 4);
+	n = mk_base64_decode(c->bytes, text.p, text.n);
+	c->n = (size_t)n;
+	return n > 0 && n <= c->slot.size - c->offset;
 }
 
 static bool is_last(const struct chunk *c)
@@ -202,6 +211,43 @@ static int store_chunk(struct mk_inst *i, struct mk_store *st, const struct chun
 	return r;
 }
 
+/* As is_here, before the row. -MK_ENOENT: the bucket lacks the content. The object's name is derived from the
+ * owner, so a document can't claim the file of another. */
+static int store_reference(struct mk_inst *i, struct mk_store *st, const struct upload_slot *s,
+	bool is_direct, bool is_trial)
+{
+	struct mk_arena *a = mk_store_arena(st);
+	const char *object =
+		is_direct ? upload_direct_object(a, s) : upload_object(a, s->domain, s->user, s->id);
+	struct mk_inst *giver;
+	const struct mk_files_svc *files = upload_bucket(i, &giver);
+	int r = is_here(st, s);
+	size_t n = 0;
+
+	if (r != 0 || files == NULL)
+		return r != 0 ? r : -MK_ENOENT;
+	if ((r = files->get(giver, object, s->size - 1, &(char){ 0 }, 1, &n)) < 0 || n == 0)
+		return r < 0 ? r : -MK_ENOENT;
+	if (is_trial || (r = upload_note_return(st, s)) < 0)
+		return r;
+	return upload_add_stored(i, st, s, is_direct ? object : NULL);
+}
+
+static int read_reference(struct mk_inst *i, struct mk_store *st, const struct upload_slot *s,
+	const struct mk_elem *e, struct mk_portable *p)
+{
+	const int r = store_reference(i, st, s, mk_elem_attr(e, "direct") != NULL, mk_portable_is_trial(p));
+
+	if (r == -MK_EEXIST || r == -MK_ENOENT)
+		mk_portable_left(p, 1, r == -MK_EEXIST ? "another file has their address"
+			: "neither the export nor a bucket has their content");
+	else if (r < 0)
+		return r;
+	else if (r == 0 || !mk_portable_is_sync(p))
+		mk_portable_took(p, 1);
+	return 0;
+}
+
 static int read_files(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 	const struct mk_elem *files, struct mk_portable *p)
 {
@@ -209,6 +255,12 @@ static int read_files(struct mk_inst *i, struct mk_store *st, const struct mk_ji
 		struct chunk c;
 		int r;
 
+		if (mk_elem_is(e, "reference", NS_FILES) &&
+		    parse_file(i, mk_store_arena(st), user, e, &c.slot)) {
+			if ((r = read_reference(i, st, &c.slot, e, p)) < 0)
+				return r;
+			continue;
+		}
 		if (!parse_chunk(i, mk_store_arena(st), user, e, &c)) {
 			mk_portable_left(p, 1, "a chunk lacks its path, size, offset or Base64 data");
 			continue;

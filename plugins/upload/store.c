@@ -523,6 +523,16 @@ int upload_create_imported(struct mk_inst *i, struct mk_store *st, const struct 
 	return r;
 }
 
+int upload_add_stored(struct mk_inst *i, struct mk_store *st, const struct upload_slot *s, const char *object)
+{
+	upload_mark_bucket(i, st);
+	const int r = write_row(st, s, object, true, MK_ANY);
+
+	if (r == 0)
+		upload_add_to_total(i, s->size);
+	return r;
+}
+
 int upload_reopen(struct mk_inst *i, struct mk_store *st, const struct upload_slot *s, int *fd_out)
 {
 	struct mk_arena *a = mk_store_arena(st);

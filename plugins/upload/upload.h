@@ -193,6 +193,9 @@ void upload_set_whole(struct mk_store *st, const char *domain, int64_t id);
 int upload_reopen(struct mk_inst *i, struct mk_store *st, const struct upload_slot *s, int *fd_out);
 /* Completes an upload: the file is then on disk and readable. Closes fd. */
 int upload_finish(struct mk_inst *i, struct mk_store *st, const struct upload_slot *s, int fd);
+/* Writes the row of a file that is in the bucket already. object: as in struct upload_file. */
+int upload_add_stored(struct mk_inst *i, struct mk_store *st, const struct upload_slot *s,
+	const char *object);
 /* Discards an incomplete upload. */
 void upload_abandon(struct mk_inst *i, struct mk_store *st, const struct upload_slot *s, int fd);
 /* The bytes of a file, to read. outside: its name at svc:files, of the arena that upload_open got. */
@@ -407,6 +410,7 @@ int upload_clean_start(struct mk_inst *i);
 /* As upload_addresses, in the job's arena. -MK_ELIMIT: another slot has just used up the quota; -MK_EIO. */
 int upload_direct_slot(struct mk_inst *i, struct mk_store *st, const struct upload_slot *s,
 	const char **put_out, const char **get_out);
+const char *upload_direct_object(struct mk_arena *a, const struct upload_slot *s);
 const char *upload_direct_url(struct mk_inst *i, struct mk_arena *a, const struct upload_file *f);
 /* As upload_find; -MK_EINVAL: it is no URL of such a file. */
 int upload_direct_find(struct mk_store *st, const char *url, struct upload_file *out);

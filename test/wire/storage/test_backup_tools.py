@@ -12,6 +12,7 @@ import pytest
 
 from mk.backends import until
 from support import history, oidc
+from support.bucket import Bucket
 from support.leavers import Person, Staff, needs_slapd, serving
 from support.mam import all_bodies, talk
 from support.upload import get, share
@@ -189,6 +190,36 @@ def test_restored_files_are_missed_and_removed_like_others(site, tmp_path, remov
     assert "3 uploaded files missing" in s.ctl("backup", "--all", s.path("next"), check=False).stderr
     assert len(s.ctl_json("upload", "remove-missing")) == 3
     s.ctl("backup", "--all", s.path("next"))
+
+
+@pytest.mark.parametrize("direct", [False, True])
+def test_an_account_returns_with_those_of_her_files_that_are_in_the_bucket(make_server, direct):
+    with Bucket() as bucket:
+        s = make_server(start=False)
+        s.http = s.add_http()
+        s.config["host_types"]["people"]["plugins"].update(upload={"direct": direct}, s3=bucket.settings)
+        anna = s.start().account().jid
+
+        def send(content):
+            if not direct:
+                return share(s, content, anna)
+            link = s.ctl_json("upload", "slot", anna, "photo", len(content))[0]["get"]
+            bucket.objects[link.removeprefix(bucket.settings["url"] + "/")] = content
+            return link
+
+        link, _ = send(b"kept"), send(b"lost")
+        saved = {name: body for name, body in bucket.objects.items() if body == b"kept"}
+        s.ctl("backup", s.path("backup"))
+        s.ctl("account", "unregister", anna)
+        until(lambda: not bucket.contents())
+        bucket.objects.update(saved)
+        done = restore(s, anna)
+        assert done.returncode == 0 and "lacks some data" not in done.stderr, done.stderr
+        assert "nor a bucket" in done.stdout + done.stderr
+        s.ctl("upload", "clean")
+        assert [f["url"].split("/", 3)[3] for f in s.ctl_json("upload", "list", s.domain)] == [
+            link.split("/", 3)[3]]
+        assert bucket.contents() == [b"kept"] and (direct or get(s, link).body == b"kept")
 
 
 def test_a_removal_that_is_repeated_late_spares_restored_files(make_server):
