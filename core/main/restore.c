@@ -209,6 +209,8 @@ static int stage_data_folder(struct restore *x)
 	if (r < 0 || (r = mk_plan_begin(&x->plan, path, label_of(x), x->diag)) < 0)
 		return r;
 	mk_plan_share(&x->plan, x->data_dir);
+	if (!x->with_files && x->sum.has_files)
+		mk_compare_settings(x->backup, &x->sum, x->conf_path, x->said);
 	if (!x->with_files)
 		return 0;
 	mk_diag_add(x->said, "this server's configuration is %s, the backup's was %s: it keeps its own, and "
@@ -348,6 +350,7 @@ int mk_restore_rows(int backup, struct mk_config *c, struct mk_backup_sum *sum_o
 	/* The command has checked that the server is empty, if it has to be. */
 	x.is_in_server = x.options.is_forced = true;
 	x.present = c;
+	x.conf_path = c->path;
 	x.data_dir = c->data_dir;
 	if (r == 0 && (r = stage_and_switch(&x)) == 0)
 		*sum_out = x.sum;

@@ -8,6 +8,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <fnmatch.h>
 #include <glob.h>
 #include <grp.h>
 #include <pwd.h>
@@ -429,6 +430,63 @@ int mk_stage_uploads(struct mk_plan *p, int backup, const struct mk_backup_sum *
 		close(u.fd);
 	mk_arena_free(&u.arena);
 	return r;
+}
+
+/* The main file or one in conf.d, relative to their folder; otherwise NULL. Each node has its own
+ * cluster.yml. */
+static const char *settings_name(const struct unpacking *u, const char *path)
+{
+	if (!mk_path_is_within(path, u->config_dir) || mk_streq(path, u->config_dir))
+		return NULL;
+	const char *name = path + strlen(u->config_dir) + 1;
+
+	return mk_streq(path, u->sum->config) ||
+		(fnmatch("conf.d/*.yml", name, FNM_PATHNAME) == 0 && !mk_streq(name, "conf.d/cluster.yml"))
+		? name : NULL;
+}
+
+void mk_compare_settings(int backup, const struct mk_backup_sum *sum, const char *conf_path,
+	struct mk_diag *said)
+{
+	struct unpacking u = { .sum = sum, .arena = mk_arena_new(), .given = -1 };
+	struct mk_diag unread = { 0 };
+	struct mk_buf names = { 0 };
+	struct mk_backup_entry e;
+	struct mk_backup_in in;
+	const char *name = NULL;
+
+	u.config_dir = mk_strdup(mk_folder_of(sum->config, u.arena));
+	for (int kind = mk_backup_open(&in, backup, &unread); kind >= 0 && kind != MK_PIECE_END;) {
+		kind = mk_backup_next(&in, &unread);
+		const struct mk_str piece = { in.piece.p, in.piece.n };
+
+		if (kind == MK_PIECE_DATA) {
+			if (name != NULL)
+				compare(&u, piece);
+			continue;
+		}
+		if (name != NULL && (u.differs || read(u.given, &(char){ 0 }, 1) != 0))
+			mk_buf_printf(&names, "%s%s (%s)", names.n != 0 ? ", " : "", name,
+				u.given < 0 ? "missing here" : "differs");
+		if (u.given >= 0)
+			close(u.given);
+		mk_arena_free(&u.arena);
+		u = (struct unpacking){ .sum = sum, .config_dir = u.config_dir, .arena = mk_arena_new(),
+			.given = -1 };
+		name = kind == MK_PIECE_ENTRY && mk_backup_take_entry(piece, &e) && S_ISREG(e.mode)
+			? settings_name(&u, mk_arena_strndup(u.arena, e.path.p, e.path.n)) : NULL;
+		if (name != NULL)
+			u.given = open(strchr(name, '/') == NULL ? conf_path : mk_arena_printf(u.arena,
+				"%s/%s", mk_folder_of(conf_path, u.arena), name), O_RDONLY | O_CLOEXEC);
+	}
+	if (names.n != 0)
+		mk_diag_add(said, "the backup's server had other settings, and so perhaps other plugins and "
+			"ports. --rows-only has not restored them: %s", mk_buf_z(&names));
+	mk_buf_free(&names);
+	mk_buf_free(&in.piece);
+	mk_diag_fini(&unread);
+	mk_arena_free(&u.arena);
+	mk_free(u.config_dir);
 }
 
 int mk_stage_pending(struct mk_plan *p, int backup, const char *data_dir)

@@ -17,6 +17,9 @@ int mk_stage_files(struct mk_plan *p, int backup, const struct mk_backup_sum *su
 /* Stages only the uploads that c's server lacks, in its own folders. Call it as that server's user. */
 int mk_stage_uploads(struct mk_plan *p, int backup, const struct mk_backup_sum *sum,
 	const struct mk_config *c);
+/* Names in `said` the backup's settings files that the server of conf_path lacks, or has with other text. */
+void mk_compare_settings(int backup, const struct mk_backup_sum *sum, const char *conf_path,
+	struct mk_diag *said);
 /* Stages the backup without its files as MK_BACKUP_PENDING. */
 int mk_stage_pending(struct mk_plan *p, int backup, const char *data_dir);
 /* Creates the folders above path. p may be NULL; else they go with its draft. */

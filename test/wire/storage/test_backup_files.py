@@ -229,6 +229,22 @@ def test_rows_only_adds_the_missing_uploads_and_changes_no_file(old, tmp_path, i
     assert set(photo.parent.iterdir()) == {photo, other} and not os.path.exists(old.path("data/notes"))
 
 
+@pytest.mark.parametrize("is_running", [True, False])
+def test_rows_only_names_the_settings_that_it_leaves_out(old, tmp_path, is_running):
+    for name in "00-setup", "gone", "same":
+        write(old, "conf.d/%s.yml" % name, "check: { probe_interval: 1h }\n")
+    old.ctl("reload")
+    old.ctl("backup", "--all", tmp_path / "all")
+    write(old, "conf.d/00-setup.yml", "check: { probe_interval: 2h }\n")
+    os.unlink(old.path("conf.d/gone.yml"))
+    old.ctl("reload")
+    if not is_running:
+        old.stop()
+    told = old.ctl("restore", "--force", "--rows-only", tmp_path / "all").stderr
+    assert "conf.d/00-setup.yml (differs)" in told and "conf.d/gone.yml (missing here)" in told
+    assert "same.yml" not in told and "meerkat.yml" not in told
+
+
 @pytest.mark.parametrize("why", ["not empty", "damaged"])
 def test_a_refused_restore_touches_no_file(old, tmp_path, why):
     old.ctl("backup", "--all", tmp_path / "all")
