@@ -12,6 +12,7 @@ libcluster_a_SOURCES = cluster/env.h cluster/node/health.c cluster/node/health.h
 	cluster/channel/channel.c cluster/channel/channel.h cluster/channel/order.c cluster/channel/order.h \
 	cluster/link/mesh.c cluster/link/mesh.h cluster/member/member.c cluster/member/member.h \
 	cluster/node/ca.c cluster/node/ca.h cluster/node/commands.c cluster/node/files.c cluster/node/inner.h \
+	cluster/node/data.c cluster/node/data.h \
 	cluster/node/certificates.c cluster/node/certificates.h cluster/node/exchange.c cluster/node/exchange.h \
 	cluster/node/heartbeat.c cluster/node/heartbeat.h cluster/node/token.c cluster/node/token.h \
 	cluster/node/state.c cluster/node/state.h cluster/node/dialer.c cluster/node/dialer.h \

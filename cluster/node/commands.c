@@ -2,9 +2,11 @@
  * node/commands.c - meerkatctl cluster ...
  */
 #include <meerkat/server.h>
+#include <meerkat/svc/node-data.h>
 #include "account/account.h"
 #include "cluster/admin/admin.h"
 #include "cluster/node/certificates.h"
+#include "cluster/node/data.h"
 #include "cluster/node/exchange.h"
 #include "cluster/node/inner.h"
 #include "cluster/node/heartbeat.h"
@@ -265,9 +267,22 @@ static int remove_from_database(struct mk_cmd *c, const char *node)
 	return r;
 }
 
+/* The last node goes on as a single server, with all its data. A member that has failed may come back. */
+static bool is_last(const struct mk_node_view *v, struct mk_store *st)
+{
+	bool have_all_left = true;
+
+	for (size_t k = 0; k < v->n; k++)
+		have_all_left &= v->node[k].is_here || v->node[k].state == MK_MEMBER_LEFT;
+	return !v->has_live_peer && (have_all_left || mk_cluster_count_members(st) == 1);
+}
+
+static const struct mk_arg args_leave[] = {
+	{ "force", MK_ARG_FLAG, true, "also if only this node has some uploaded files" }, { 0 }
+};
 COMMAND(cluster_leave, "cluster leave", "POST /cluster/leave",
 	"Tells the other nodes that this one leaves, and stops the server. "
-	"Its keys for the cluster are deleted: to come back it needs a new token.", NULL)
+	"Its keys for the cluster are deleted: to come back it needs a new token.", args_leave)
 {
 	const char *data_dir = mk_server->config()->data_dir;
 	struct mk_node_view v = { 0 };
@@ -276,7 +291,15 @@ COMMAND(cluster_leave, "cluster leave", "POST /cluster/leave",
 	UNUSED;
 	if (mk_node_look(&v) < 0)
 		return not_a_node(c);
+	const bool takes_data_away = !is_last(&v, st) && mk_node_data_warn(c, st);
+
 	mk_free(v.node);
+	if (takes_data_away && !mk_cmd_flag(c, "force")) {
+		r = mk_cmd_fail(c, -MK_ECONFLICT, "%s. The node stays; with --force it leaves anyway",
+			mk_buf_z(&c->warning));
+		mk_buf_clear(&c->warning);
+		return r;
+	}
 	if ((r = remove_from_database(c, NULL)) < 0)
 		return r;
 	mk_node_remove_file(data_dir, MK_NODE_OWN);

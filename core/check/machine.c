@@ -26,8 +26,8 @@
 
 void mk_check_disk(struct mk_check *c, const char *folder)
 {
-	static const char advice[] = "free some space, or shorten mam's retention and upload's keep "
-		"and run 'meerkatctl retention apply'";
+	static const char advice[] = "free some space: delete files with 'meerkatctl upload list DOMAIN' "
+		"and 'upload remove URL', or shorten mam's retention and run 'meerkatctl retention apply'";
 	struct statvfs fs;
 	uint64_t free_bytes;
 	bool is_full;

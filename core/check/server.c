@@ -120,7 +120,8 @@ static void report_backend(void *check, const char *name, enum mk_store_health h
 		mk_check_cause(check, "disk", "");
 	if (health == MK_STORE_IS_DOWN)
 		mk_check_report(check, MK_CHECK_ERROR, "storage", name,
-			"start the database, or correct storage.backends; the log has its error",
+			"start the database, or correct its address or password in storage.backends; the log "
+			"tells which",
 			"does not answer");
 	else if (health == MK_STORE_IS_FULL)
 		mk_check_report(check, MK_CHECK_ERROR, "storage", name, make_room, "is full");

@@ -325,6 +325,20 @@ static const char *shown(struct mk_arena *a, const struct setting *s, int64_t va
 	return text;
 }
 
+/* A lifetime with a derived default is stored with the data when that arrives. */
+static const char *effect(struct mk_arena *a, const struct setting *s)
+{
+	const char *value = shown(a, s, s->configured);
+
+	if (s->item->flags & MK_CONF_MAY_BE_UNSET)
+		return mk_arena_printf(a,
+			"data stored since the change is deleted at %s %s; older data keeps its expiry",
+			s->is_unset ? "its default age, which is at least" : "an age of", value);
+	if (s->item->type == MK_CONF_DURATION)
+		return mk_arena_printf(a, "data is deleted at an age of %s", value);
+	return mk_arena_printf(a, "the oldest entries beyond %s are deleted", value);
+}
+
 static struct mk_delay describe(struct mk_arena *a, const struct setting *s)
 {
 	return (struct mk_delay){
@@ -334,12 +348,7 @@ static struct mk_delay describe(struct mk_arena *a, const struct setting *s)
 		.kept = s->greatest == INT64_MAX
 			? "everything is kept"
 			: mk_arena_printf(a, "%s stays in force", shown(a, s, s->greatest)),
-		.then = mk_arena_printf(a,
-			s->is_unset ? "data is deleted at its default age, which is at least %s"
-				: s->item->type == MK_CONF_DURATION
-				? "data is deleted at an age of %s"
-				: "the oldest entries beyond %s are deleted",
-			shown(a, s, s->configured)),
+		.then = effect(a, s),
 		.until_ms = s->since_ms + MK_FORMER_MS,
 	};
 }

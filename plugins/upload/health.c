@@ -16,7 +16,8 @@ static const char *advice_for(enum upload_fault fault)
 	if (fault == UPLOAD_FOLDER_FAILS)
 		return "let the server's user write to upload.dir; the log has the error";
 	if (fault == UPLOAD_DISK_FULL)
-		return "delete files, or give them more space; see upload.keep_free and upload.total_quota";
+		return "delete files with 'meerkatctl upload list DOMAIN' and 'upload remove URL', or give "
+			"them more space; see upload.keep_free and upload.total_quota";
 	if (fault == UPLOAD_STORE_FAILS)
 		return "correct the settings of the plugin s3; the log has the error";
 	return "upload.url must lead, with a trusted certificate, to a listener of kind http that serves the "

@@ -199,8 +199,12 @@ static int find_only_copy(struct mk_inst *, struct mk_store *, const struct uplo
 static const char *warning(struct mk_inst *i, struct mk_store *st)
 {
 	struct mk_cursor c = { .until = mk_now_usec() + MK_SEARCH_USEC };
+	const int r = upload_survey(i, st, &c, find_only_copy, NULL);
 
-	if (upload_survey(i, st, &c, find_only_copy, NULL) != 1)
+	if (r < 0 && !has_bucket(i))
+		return "the copies of the uploaded files could not all be counted now. If this node leaves "
+		       "for good, first see that 'meerkatctl check' counts no file with one copy";
+	if (r != 1)
 		return NULL;
 	if (has_bucket(i))
 		return "only this node has some files from before S3. If it leaves for good, copy the "
@@ -241,6 +245,34 @@ static int count_file(struct mk_inst *, struct mk_store *, const struct upload_h
 	return 0;
 }
 
+#define ADOPT_ADVICE "copy its upload folder to a node that stays, and run 'meerkatctl upload adopt' there"
+#define MISSING_ADVICE "see 'meerkatctl upload remove-missing --dry-run'"
+
+static bool count_up(void *n, int)
+{
+	++*(int *)n;
+	return true;
+}
+
+/* A node that has left looks like one that was stopped, until it is forgotten. */
+static const char *advice_for_absence(int members)
+{
+	int up = 1;
+
+	mk_cluster_each(count_up, &up);
+	if (members == up)
+		return ADOPT_ADVICE "; if that folder is lost, " MISSING_ADVICE;
+	return "start it. If it has left for good, " ADOPT_ADVICE "; if that folder is lost, run "
+	       "'meerkatctl cluster forget NODE', and " MISSING_ADVICE;
+}
+
+static const char *advice_for_one_copy(struct mk_inst *i)
+{
+	if (upload_peers(i)->has_older)
+		return "remove no node yet. Copies are made when all nodes are upgraded";
+	return "remove no node yet. Copies are made while another node is up whose disk is less than 80% full";
+}
+
 void upload_check_nodes(struct mk_inst *i, struct mk_check *check, struct mk_store *st)
 {
 	struct mk_cursor c = { .until = mk_now_usec() + CHECK_USEC };
@@ -249,23 +281,22 @@ void upload_check_nodes(struct mk_inst *i, struct mk_check *check, struct mk_sto
 
 	if (!is_in_cluster() || has_bucket(i))
 		return;
+	const int members = mk_cluster_count_members(st);
 	const bool is_whole = upload_survey(i, st, &c, count_file, &x) == 0;
 	const char *bound = is_whole ? "" : "at least ";
 
 	if (x.away != 0)
-		mk_check_report(check, MK_CHECK_WARNING, "upload", type,
-			"start it; if its disk is lost, run 'meerkatctl cluster forget NODE', and see "
-			"'meerkatctl upload remove-missing --dry-run'",
+		mk_check_report(check, MK_CHECK_WARNING, "upload", type, advice_for_absence(members),
 			"node %s is away, and has the only copy of %s%ju of the files", x.gone, bound,
 			x.away);
 	if (x.lost != 0)
-		mk_check_report(check, MK_CHECK_WARNING, "upload", type,
-			"start all nodes, or see 'meerkatctl upload remove-missing --dry-run'",
+		mk_check_report(check, MK_CHECK_WARNING, "upload", type, "start all nodes, or " MISSING_ADVICE,
 			"no node that is up has %s%ju of the files", bound, x.lost);
-	if (x.single != 0)
-		mk_check_report(check, MK_CHECK_WARNING, "upload", type,
-			"remove no node yet. Copies are made when all nodes are upgraded, and another one "
-			"is up whose disk is less than 80% full",
+	if (x.single != 0 && members == 1)
+		mk_check_report(check, MK_CHECK_OK, "upload", type, NULL,
+			"the cluster has one node, so each file has one copy");
+	else if (x.single != 0)
+		mk_check_report(check, MK_CHECK_WARNING, "upload", type, advice_for_one_copy(i),
 			"files with one copy: %s%ju of %ju", bound, x.single, x.files);
 	else if (!is_whole)
 		mk_check_report(check, MK_CHECK_SKIPPED, "upload", type, NULL,

@@ -478,7 +478,7 @@ def test_a_trace_ends_with_the_error_that_the_sender_gets(make_server, connect):
         sender.send("<message to='%s' type='%s' id='again'><body>hi</body></message>" % (to, type_))
         sender.until(lambda e: e.get("id") == "again")
         s.wait_log("id=again .*to=%s .*error=%s" % (to, error))
-        mk.fence(sender)
+        mk.fence(sender, sender)
         last = [x for x in s.log().splitlines() if "msg=trace" in x and " id=again " in x][-1]
         assert "verdict=fail error=" + error in last and (plugin is None or "plugin=%s " % plugin in last)
 

@@ -133,6 +133,49 @@ def test_the_files_of_a_node_that_leaves_can_be_moved_by_hand(nodes):
     assert "is away" not in findings(b)
 
 
+def advice(s):
+    return " ".join(r["advice"] or "" for r in s.command("check")["rows"] if r["check"] == "upload")
+
+
+def test_a_node_with_the_only_copy_leaves_only_by_force(nodes):
+    a, b, c = nodes
+    link = share_once(c, b"12345")
+    assert "remove no node yet" in advice(a) and "upgrade" not in advice(a)
+    refusal = c.ctl("cluster", "leave", check=False)
+    assert refusal.returncode == 1 and "only copy" in refusal.stderr and "--force" in refusal.stderr
+    assert get(a, link).body == b"12345"
+    b.ctl("cluster", "leave")
+    assert "only copy" in c.ctl("cluster", "leave", "--force").stderr
+    until_sees(a, b="left", c="left")
+    assert "upload adopt" in advice(a) and "cluster forget" in advice(a)
+    for name in "bc":
+        a.ctl("cluster", "forget", name)
+    assert "upload adopt" in advice(a) and "start it" not in advice(a) and "cluster forget" not in advice(a)
+
+
+def test_the_last_node_needs_no_second_copy():
+    with contextlib.closing(Nodes(1)) as made:
+        s = configure(made.servers[0])
+        made.start()
+        share_once(s, b"12345")
+        assert "has one node" in findings(s) and "remove no node" not in advice(s)
+        assert "only copy" not in s.ctl("cluster", "leave").stderr
+
+
+def test_the_advice_for_a_full_disk_frees_space(make_server):
+    s = configure(make_server({"check": {"free_space": "100000TB"}}, start=False)).start()
+    share(s, b"12345")
+    s.config["host_types"]["people"]["plugins"]["upload"]["keep"] = "10s"
+    s.write_config()
+    s.ctl("reload")
+    assert "older data keeps its expiry" in s.ctl("retention", "apply").stdout
+    told = " ".join(r["advice"] or "" for r in s.command("check", local=True)["rows"] if r["check"] == "disk")
+    assert "upload list" in told and "upload remove" in told and "keep" not in told
+    file, = s.ctl_json("upload", "list", s.domain)
+    s.ctl("upload", "remove", file["url"])
+    assert files_of(s) == []
+
+
 def test_check_names_a_node_that_has_left_with_files(nodes):
     a, b, c = nodes
     link = share_once(c, b"12345")

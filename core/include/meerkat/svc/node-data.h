@@ -24,8 +24,9 @@ struct mk_backup_files {
 #define MK_NODE_DATA "node-data"
 struct mk_node_data_svc {
 	uint32_t size;
-	/* Runs in the job of `cluster drain`, and should end within seconds. Returns a warning that says what
-	 * would be lost with this node and how to keep it, or NULL. The text must last as long as the job. */
+	/* Runs in the job of `cluster drain` and `cluster leave`, and should end within seconds. Returns a
+	 * warning that says what would be lost with this node and how to keep it, or NULL. `cluster leave`
+	 * then needs --force. The text must last as long as the job. */
 	const char *(*warning)(struct mk_inst *i, struct mk_store *st);
 	/* Optional. Runs in the job of `backup --all`, after the files were copied. Returns what this node
 	 * should have and lacks, as words that can follow "the backup lacks", or NULL. The backup then counts
