@@ -217,8 +217,8 @@ def test_an_account_returns_with_those_of_her_files_that_are_in_the_bucket(make_
         assert done.returncode == 0 and "lacks some data" not in done.stderr, done.stderr
         assert "nor a bucket" in done.stdout + done.stderr
         s.ctl("upload", "clean")
-        assert [f["url"].split("/", 3)[3] for f in s.ctl_json("upload", "list", s.domain)] == [
-            link.split("/", 3)[3]]
+        file, = s.ctl_json("upload", "list", s.domain)
+        assert file["url"].endswith(link)
         assert bucket.contents() == [b"kept"] and (direct or get(s, link).body == b"kept")
 
 
