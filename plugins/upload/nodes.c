@@ -270,7 +270,8 @@ static const char *advice_for_one_copy(struct mk_inst *i)
 {
 	if (upload_peers(i)->has_older)
 		return "remove no node yet. Copies are made when all nodes are upgraded";
-	return "remove no node yet. Copies are made while another node is up whose disk is less than 80% full";
+	return "remove no node yet. Copies are made while another node is up whose disk is less than "
+	       "80% full";
 }
 
 void upload_check_nodes(struct mk_inst *i, struct mk_check *check, struct mk_store *st)
@@ -290,7 +291,8 @@ void upload_check_nodes(struct mk_inst *i, struct mk_check *check, struct mk_sto
 			"node %s is away, and has the only copy of %s%ju of the files", x.gone, bound,
 			x.away);
 	if (x.lost != 0)
-		mk_check_report(check, MK_CHECK_WARNING, "upload", type, "start all nodes, or " MISSING_ADVICE,
+		mk_check_report(check, MK_CHECK_WARNING, "upload", type,
+			"start all nodes, or " MISSING_ADVICE,
 			"no node that is up has %s%ju of the files", bound, x.lost);
 	if (x.single != 0 && members == 1)
 		mk_check_report(check, MK_CHECK_OK, "upload", type, NULL,
