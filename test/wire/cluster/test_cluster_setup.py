@@ -259,7 +259,7 @@ def test_the_last_node_keeps_the_keys_and_becomes_a_single_server(empty):
     until_sees(two, one="left")
     last = leave(two)
     assert os.path.exists(two.path("data", "cluster", "ca.key"))
-    assert "upload folder" in first
+    assert "no uploaded file with one copy" in first
     os.makedirs(two.certs, exist_ok=True)
     shutil.copy(last.split(DOMAIN + ": ")[1].splitlines()[0], os.path.join(two.certs, "fullchain.pem"))
     shutil.rmtree(two.path("conf.d"))
