@@ -72,9 +72,7 @@ static int execute(struct mk_inst *i, struct mk_cmd *c, struct mk_arena *a, cons
 	static _Atomic unsigned waiting;
 	struct waiter w = { PTHREAD_MUTEX_INITIALIZER, PTHREAD_COND_INITIALIZER, .arena = a,
 		.document = document, .variables = variables != NULL ? value_of_json(a, variables) : NULL };
-	struct mk_json *parsed = NULL;
 	struct mk_jid *anywhere = NULL;
-	bool has_failed;
 
 	if (atomic_fetch_add(&waiting, 1) >= WAITING_MAX) {
 		atomic_fetch_sub(&waiting, 1);
@@ -91,12 +89,13 @@ static int execute(struct mk_inst *i, struct mk_cmd *c, struct mk_arena *a, cons
 	pthread_cond_destroy(&w.done);
 	pthread_mutex_destroy(&w.lock);
 	atomic_fetch_sub(&waiting, 1);
-	if (w.answer.n == 0 || mk_json_read(w.answer, NULL, &parsed) < 0)
+	if (w.answer.n == 0)
 		return mk_cmd_fail(c, -MK_ECLOSED, "the plugin stopped before the operation had finished");
-	has_failed = mk_json_get(parsed, "errors") != NULL;
-	mk_json_free(&parsed);
-	return answer(c, has_failed ? STATUS_ERROR : STATUS_OK, true,
-		mk_arena_strndup(a, w.answer.p, w.answer.n));
+	/* Errors come first. mk_json_read would refuse the NULs of a token. */
+	const char *output = mk_arena_strndup(a, w.answer.p, w.answer.n);
+	const bool has_failed = strncmp(output, "{\"errors\":", strlen("{\"errors\":")) == 0;
+
+	return answer(c, has_failed ? STATUS_ERROR : STATUS_OK, true, output);
 }
 
 /* ---- help --------------------------------------------------------------------------------- */

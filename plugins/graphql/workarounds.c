@@ -30,6 +30,9 @@ struct mk_workaround wa_metrics = MK_WORKAROUND("graphql.metrics", 0,
 struct mk_workaround wa_old_users = MK_WORKAROUND("graphql.old-users", MK_WEAKENS,
 	"`listOldUsers` and `removeOldUsers` include accounts from before the time that were never used, "
 	"and a removal without a domain covers all domains.");
+struct mk_workaround wa_raw_tokens = MK_WORKAROUND("graphql.raw-tokens", 0,
+	"`requestToken` returns tokens with NUL characters, which an app has to encode in base64 for "
+	"X-OAUTH.");
 struct mk_workaround wa_rooms = MK_WORKAROUND("graphql.rooms", 0,
 	"Operations on rooms follow MongooseIM's rules: for example, the owner's clients enter an instant "
 	"room, and a kick needs a moderator inside.");
@@ -37,5 +40,5 @@ struct mk_workaround wa_all_messages = MK_WORKAROUND_REF("client-api.all-message
 
 struct mk_workaround *const workarounds[] = { &wa_answers, &wa_documents, &wa_ban, &wa_contacts,
 	&wa_existence, &wa_export, &wa_global_bin, &wa_last_activity, &wa_metrics, &wa_old_users, &wa_rooms,
-	&wa_all_messages, NULL };
+	&wa_raw_tokens, &wa_all_messages, NULL };
 _Static_assert(sizeof workarounds <= 32 * sizeof(void *), "call.workarounds has a bit for each");

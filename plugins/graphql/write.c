@@ -253,6 +253,18 @@ static bool leaf(struct run *x, const struct gql_definition *t, const struct mk_
 	return true;
 }
 
+/* The values of shapes can't have the NULs of a token, so it is decoded only here. */
+static void raw_token(struct run *x, struct source v)
+{
+	struct mk_json *made = v.shape != NULL ? shape(v.scope, v.shape) : json_copy(v.json);
+	const struct mk_str text = mk_strz(mk_json_text(made, ""));
+	char *raw = mk_arena_alloc(x->scratch, text.n + 3);
+	const int n = mk_base64_decode(raw, text.p, text.n);
+
+	mk_buf_add_json_string(&x->values, n < 0 ? text : (struct mk_str){ raw, (size_t)n });
+	mk_json_free(&made);
+}
+
 static bool complete(struct run *x, const struct gql_type *t, struct source v, struct chosen *c);
 
 static bool object(struct run *x, const struct gql_definition *t, struct source v, struct chosen *c)
@@ -270,6 +282,8 @@ static bool object(struct run *x, const struct gql_definition *t, struct source 
 		begin_member(&x->values, f->as);
 		if (strcmp(name, "__typename") == 0) {
 			mk_buf_add_json_string(&x->values, mk_strz(t->name));
+		} else if (strcmp(t->name, "Token") == 0 && call_workaround(x->unwritten, &wa_raw_tokens)) {
+			raw_token(x, member);
 		} else if (!complete(x, f->field->type, member, f)) {
 			x->lacks_value = true;
 			return false;

@@ -50,7 +50,7 @@ static int print_answer(const json_t *answer)
 	if (row == NULL)
 		return show(answer, false);
 	if (json_is_true(json_object_get(row, "is_json")))
-		result = json_loads(field(row, "output"), 0, NULL);
+		result = json_loads(field(row, "output"), JSON_ALLOW_NUL, NULL);
 	if (result != NULL) {
 		print_value(result, 0);
 		putchar('\n');

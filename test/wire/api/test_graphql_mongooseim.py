@@ -1,5 +1,6 @@
 """GraphQL's operations under `compatibility: mongooseim`: what MongooseIM's scripts count on."""
 
+import base64
 import csv
 import io
 import json
@@ -12,6 +13,7 @@ import mk
 import pytest
 from mk import child
 from mk.graphql import GraphQL
+from support import auth_token
 
 
 @pytest.fixture(scope="module")
@@ -271,6 +273,18 @@ def test_a_new_password_ends_a_ban(s, root, people, connect):
         "correct": False}
     root("account.changeUserPassword", "jid", user=anna.jid, newPassword=anna.password)
     connect(anna, server=s)
+
+
+@pytest.mark.workaround("graphql.raw-tokens")
+def test_an_app_encodes_the_tokens_itself(s, root, people, connect):
+    anna, = people(1)
+    printed = s.ctl("mongooseim", "token", "requestToken", "--user", anna.jid).stdout
+    for tokens in (root("token.requestToken", "access refresh", user=anna.jid),
+                   anna.ask("token.requestToken", "access refresh"),
+                   json.loads(printed)["data"]["token"]["requestToken"]):
+        for kind in "access", "refresh":
+            assert tokens[kind].split("\0")[:2] == [kind, anna.jid]
+            assert auth_token.login(connect, s, base64.b64encode(tokens[kind].encode()).decode())
 
 
 @pytest.mark.workaround("auth-token.strict-revoke", "auth-token.domain-admins", "upload.requests")

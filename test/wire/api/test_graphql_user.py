@@ -214,7 +214,7 @@ def test_what_is_his_own(s, people, connect):
     card = a.api.data("{ vcard { getVcard { formattedName } } }")["vcard"]
     assert card["getVcard"] == {"formattedName": "A"}
     token = a.api.data("mutation { token { requestToken { access refresh } } }")["token"]["requestToken"]
-    assert token["access"] and token["refresh"]
+    assert token["access"].startswith("YWNjZXNz") and token["refresh"].startswith("cmVmcmVz")  # in base64
     assert a.api.data("mutation { token { revokeToken } }") == {
         "token": {"revokeToken": "The account's tokens are no longer valid"}}
     assert a.api.data("mutation { inbox { flushBin } }") == {"inbox": {"flushBin": 0}}
