@@ -31,6 +31,7 @@ struct sending {
 	struct mk_session *session;    /* ref, or NULL                          */
 	struct mk_jid *actor;          /* ref; NULL: the user or an administrator */
 	bool is_command;
+	bool *is_refused;              /* or NULL; set before done              */
 	void (*done)(struct mk_inst *i, uint16_t error, const char *text, void *data);
 	void *data;
 };
@@ -43,6 +44,14 @@ static void end(struct sending *x, uint16_t error, const char *text)
 	if (x->session != NULL)
 		mk_session_unref(&x->session);
 	mk_free(x);
+}
+
+/* A handler may choose any error, also one that otherwise means a stop or a missing client. */
+static void refuse(struct sending *x, uint16_t error, const char *text)
+{
+	if (x->is_refused != NULL)
+		*x->is_refused = true;
+	end(x, error, text);
 }
 
 static void on_kept(struct mk_inst *, bool is_kept, void *data)
@@ -66,12 +75,12 @@ static void sent_then(struct mk_event *e, enum mk_verdict v)
 
 	if (v == MK_DROP) {
 		/* A client would be told by an answer of the handler's own, or not at all. */
-		end(x, MK_ERR_NOT_ALLOWED, NULL);
+		refuse(x, MK_ERR_NOT_ALLOWED, NULL);
 	} else if (v == MK_FAIL) {
-		end(x, e->ev.error != 0 ? e->ev.error : MK_ERR_NOT_ALLOWED, e->ev.error_text);
+		refuse(x, e->ev.error != 0 ? e->ev.error : MK_ERR_NOT_ALLOWED, e->ev.error_text);
 	} else if (v == MK_NEXT && to->local_n == 0 && mk_domain_of(to) != NULL) {
 		/* The server itself has no use for it. */
-		end(x, MK_ERR_SERVICE_UNAVAILABLE, NULL);
+		refuse(x, MK_ERR_SERVICE_UNAVAILABLE, NULL);
 	} else if (v == MK_NEXT && keep_sent(s) < 0) {
 		end(x, MK_ERR_RESOURCE_CONSTRAINT, NULL);
 	} else {
@@ -105,8 +114,8 @@ const struct mk_jid *mk_ev_actor(const struct mk_ev_stanza *ev)
 
 /* Every way to send in an account's name without its stream ends here. */
 static void send_as(struct mk_inst *i, struct mk_stanza **sp, const struct mk_jid *actor, bool needs_client,
-	bool is_command, void (*done)(struct mk_inst *i, uint16_t error, const char *text, void *data),
-	void *data)
+	bool is_command, bool *is_refused,
+	void (*done)(struct mk_inst *i, uint16_t error, const char *text, void *data), void *data)
 {
 	struct sending *x = mk_alloc(sizeof *x);
 	struct mk_stanza *s = *sp;
@@ -123,7 +132,7 @@ static void send_as(struct mk_inst *i, struct mk_stanza **sp, const struct mk_ji
 	mk_stanza_seal(s);
 	mk_stage_sent_as_user(s);
 	*x = (struct sending){ i, mk_jid_ref(s->from), ses != NULL ? mk_session_ref(ses) : NULL,
-		actor != NULL ? mk_jid_ref(actor) : NULL, is_command, done, data };
+		actor != NULL ? mk_jid_ref(actor) : NULL, is_command, is_refused, done, data };
 	e->kept++;
 	if (excess != NULL) {
 		mk_stanza_unref(&s);
@@ -153,13 +162,13 @@ static void send_as(struct mk_inst *i, struct mk_stanza **sp, const struct mk_ji
 void mk_send_as_client(struct mk_inst *i, struct mk_stanza **sp,
 	void (*done)(struct mk_inst *i, uint16_t error, const char *text, void *data), void *data)
 {
-	send_as(i, sp, NULL, true, false, done, data);
+	send_as(i, sp, NULL, true, false, NULL, done, data);
 }
 
 void mk_send_as_account(struct mk_inst *i, struct mk_stanza **sp,
 	void (*done)(struct mk_inst *i, uint16_t error, const char *text, void *data), void *data)
 {
-	send_as(i, sp, NULL, false, false, done, data);
+	send_as(i, sp, NULL, false, false, NULL, done, data);
 }
 
 /* ---- for an actor, who may name an account that does not exist ------------------------- */
@@ -191,7 +200,7 @@ static void lookup_done(struct mk_inst *i, void *data)
 		mk_route(&l->stanza, l->stanza->to != NULL ? l->stanza->to : l->entity->jid);
 		l->done(i, 0, NULL, l->data);
 	} else {
-		send_as(i, &l->stanza, l->actor, true, false, l->done, l->data);
+		send_as(i, &l->stanza, l->actor, true, false, NULL, l->done, l->data);
 	}
 	mk_entity_release(l->entity);
 	mk_jid_unref(&l->actor);
@@ -205,7 +214,7 @@ void mk_send_for(struct mk_inst *i, struct mk_stanza **sp, const struct mk_jid *
 	struct lookup *l;
 
 	if (e->sessions != NULL) {
-		send_as(i, sp, actor, true, false, done, data);
+		send_as(i, sp, actor, true, false, NULL, done, data);
 		return;
 	}
 	l = mk_alloc(sizeof *l);
@@ -222,7 +231,7 @@ struct errand {
 	pthread_mutex_t lock;
 	pthread_cond_t ended;
 	unsigned users;
-	bool is_over, needs_client;
+	bool is_over, needs_client, is_refused;
 	struct mk_stanza *stanza;
 	uint16_t error;
 	char *text;
@@ -264,7 +273,7 @@ static void errand_run(struct mk_inst *i, struct mk_entity *, const struct mk_ji
 	struct mk_stanza *s = x->stanza;
 
 	x->stanza = NULL;
-	send_as(i, &s, NULL, x->needs_client, !x->needs_client, errand_done, x);
+	send_as(i, &s, NULL, x->needs_client, !x->needs_client, &x->is_refused, errand_done, x);
 }
 
 static void errand_drop(void *data) { errand_done(NULL, MK_ERR_SERVICE_UNAVAILABLE, NULL, data); }
@@ -302,9 +311,9 @@ static int send_and_wait(struct mk_inst *i, struct mk_store *st, struct mk_stanz
 	while (!x->is_over)
 		pthread_cond_wait(&x->ended, &x->lock);
 	pthread_mutex_unlock(&x->lock);
-	r = x->error == 0 ? 0 : x->error == MK_ERR_RECIPIENT_UNAVAILABLE ? -MK_ENOENT
-		: x->error == MK_ERR_RESOURCE_CONSTRAINT ||
-		  (x->error == MK_ERR_SERVICE_UNAVAILABLE && x->text == NULL) ? -MK_EAGAIN : -MK_EPERM;
+	r = x->error == 0 ? 0 : x->error == MK_ERR_RESOURCE_CONSTRAINT ? -MK_EAGAIN
+		: x->is_refused ? -MK_EPERM : x->error == MK_ERR_RECIPIENT_UNAVAILABLE ? -MK_ENOENT
+		: x->error == MK_ERR_SERVICE_UNAVAILABLE ? -MK_EAGAIN : -MK_EPERM;
 	if (r == -MK_EPERM || x->error == MK_ERR_RESOURCE_CONSTRAINT)
 		*why_out = reason(mk_store_arena(st), x->error, x->text);
 	errand_leave(x);

@@ -78,7 +78,7 @@ static void add(struct mk_stanza *s, const char *name, const char *text)
 static int run_set(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 {
 	const struct mk_jid *user = mk_cmd_arg_account(c, "user", st);
-	const char *client = mk_cmd_arg(c, "client"), *show = mk_cmd_arg(c, "show"), *why;
+	const char *client = mk_cmd_arg(c, "client"), *show = mk_cmd_arg(c, "show"), *why = NULL;
 	bool is_gone = mk_streq(show, "unavailable");
 	int64_t priority = mk_cmd_arg_int(c, "priority", 0);
 	struct mk_jid *who;
@@ -100,7 +100,7 @@ static int run_set(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 		add(s, "priority", mk_arena_printf(mk_store_arena(st), "%d", (int)priority));
 	r = mk_send_and_wait(i, st, &s, &why);
 	if (r < 0)
-		mk_cmd_fail(c, r, "%s%s", r == -MK_ENOENT ? mk_jid_full(who) : r == -MK_EPERM ? why
+		mk_cmd_fail(c, r, "%s%s", r == -MK_ENOENT ? mk_jid_full(who) : why != NULL ? why
 			: "the server is stopping", r == -MK_ENOENT ? " is not connected" : "");
 	mk_jid_unref(&who);
 	return r;

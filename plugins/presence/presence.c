@@ -413,7 +413,6 @@ static enum mk_verdict directed(struct mk_inst *i, struct mk_ev_stanza *ev)
 {
 	const struct presence_conf *c = mk_inst_conf(i);
 	struct presence *p;
-	struct mk_jid *bare;
 
 	if (mk_jid_bare_eq(ev->from, ev->to))
 		return MK_NEXT;
@@ -432,9 +431,25 @@ static enum mk_verdict directed(struct mk_inst *i, struct mk_ev_stanza *ev)
 	if (!names_has(p->directed, ev->to))
 		replica_changed(i, ev->session, ev->to);
 	names_add(&p->directed, ev->to);
-	bare = mk_jid_to_bare(ev->to);
-	names_remove(&p->stopped, bare);
-	mk_jid_unref(&bare);
+	return MK_NEXT;
+}
+
+/* Before the guards, or on_error would hide a guard's second refusal, for which the client waits. */
+static enum mk_verdict forget_errors(struct mk_inst *, struct mk_ev_stanza *ev)
+{
+	struct presence *p = ev->session != NULL ? presence_peek(ev->session) : NULL;
+	struct mk_jid *entry;
+
+	if (p == NULL || names_count(p->stopped) == 0 || mk_stanza_to(ev->stanza) == NULL ||
+	    mk_stanza_type(ev->stanza) == MK_TYPE_UNAVAILABLE)
+		return MK_NEXT;
+	entry = mk_jid_to_bare(ev->to);
+	names_remove(&p->stopped, entry);
+	mk_jid_unref(&entry);
+	if (mk_jid_with_resource(ev->to, MK_STR("temporary"), &entry) == 0) {
+		names_remove(&p->stopped, entry);
+		mk_jid_unref(&entry);
+	}
 	return MK_NEXT;
 }
 
@@ -726,6 +741,8 @@ static int start(struct mk_inst *i)
 	int r = mk_on_stanza_in(i, MK_PRIO_ROUTE, MK_M_PRESENCE | MK_M_SUBSCRIPTION | MK_M_PROBE,
 		on_in);
 
+	if (r >= 0)
+		r = mk_on_stanza_in(i, MK_PRIO_GUARD - 20, MK_M_PRESENCE, forget_errors);
 	if (r >= 0)
 		r = mk_on_stanza_deliver(i, MK_PRIO_ROUTE,
 			MK_M_PRESENCE | MK_M_SUBSCRIPTION | MK_M_PROBE, on_deliver);

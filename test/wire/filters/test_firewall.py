@@ -1,6 +1,7 @@
 """The plugin firewall."""
 
 import contextlib
+import json
 
 import pytest
 
@@ -232,3 +233,24 @@ def test_a_pattern_at_its_limit_lets_nothing_barred_pass(s, connect):
 def test_a_wrong_pattern_is_refused(s, pattern, why):
     configure(s, wrong={"to_user": pattern, "action": "drop"})
     assert why in check(s).stderr
+
+
+@pytest.mark.parametrize("condition", ["service-unavailable", "resource-constraint"])
+def test_each_refused_join_gets_its_error(s, connect, condition):
+    apply(s, rooms={"to_domain_kind": ["service"], "action": "bounce", "error": condition})
+    alice = connect(s.account(), server=s, presence="")
+    for _ in range(3):
+        alice.send("<presence to='hall@conference.%s/a'><x xmlns='%s'/></presence>" % (s.domain, MUC.JOIN))
+        assert error(next_error(alice))[1] == condition
+
+
+@pytest.mark.parametrize("condition", ["service-unavailable", "recipient-unavailable", "resource-constraint"])
+def test_a_command_tells_that_a_rule_has_refused_its_stanza(s, connect, condition):
+    apply(s)
+    alice, bob = connect(s.account(), "phone", server=s), s.account()
+    apply(s, no={"kind": ["message", "presence"], "action": "bounce", "error": condition})
+    for words in (("message", "write", alice.bare, bob.jid, "hello"),
+                  ("presence", "set", alice.bare, "phone", "away")):
+        answer = json.loads(s.ctl("--json", *words, check=False).stdout)
+        assert condition in answer["error"]
+        assert answer["code"] == ("try-again" if condition == "resource-constraint" else "not-allowed")
