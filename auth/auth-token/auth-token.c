@@ -271,15 +271,32 @@ static const char *check_key_file(struct mk_inst *i, const struct token *t, cons
 	return why;
 }
 
-/* MongooseIM revokes refresh tokens by raising the number. Its access tokens have none. */
-static const char *check_imported(struct mk_inst *i, const struct token *t, int64_t number)
+/* Only the expiry of MongooseIM's token tells when it was issued. */
+static bool is_of_former_holder(const struct conf *c, const struct token *t, int64_t lifetime)
 {
+	const int64_t validity_ms = t->kind == ACCESS ? c->access : c->refresh;
+	int64_t expiry;
+
+	return lifetime != 0 && (mk_parse_int(t->expiry, 0, INT64_MAX, &expiry) < 0 ||
+		expiry - YEAR_1970 <= (mk_uid_time(lifetime) + validity_ms) / 1000);
+}
+
+/* MongooseIM revokes refresh tokens by raising the number, which begins again for a name's next holder. Its
+ * access tokens have none. */
+static const char *check_imported(struct mk_inst *i, struct mk_store *st, const struct token *t,
+	const struct mk_jid *user, int64_t number)
+{
+	const struct conf *c = mk_inst_conf(i);
+	struct mk_account_record record = { .size = sizeof record };
 	int64_t sequence;
 
 	if (number > IMPORTED_MAX ||
 	    (t->kind == REFRESH && mk_parse_int(t->rest, number, IMPORTED_MAX, &sequence) < 0))
 		return "not-authorized";
-	return check_key_file(i, t, ((const struct conf *)mk_inst_conf(i))->imported_key_file);
+	if (mk_account_record(st, user, &record) < 0)
+		return "temporary-auth-failure";
+	return is_of_former_holder(c, t, record.lifetime) ? "not-authorized"
+		: check_key_file(i, t, c->imported_key_file);
 }
 
 static const char *check_own(struct mk_inst *i, struct mk_store *st, const struct token *t,
@@ -296,7 +313,7 @@ static const char *check_own(struct mk_inst *i, struct mk_store *st, const struc
 		is_signed |= mk_equal_ct(macs[k], t->mac.p, MAC_SIZE);
 	if (s != MK_STORE_OK || is_over(t))
 		return "not-authorized";
-	const char *why = is_signed ? NULL : check_imported(i, t, *number);
+	const char *why = is_signed ? NULL : check_imported(i, st, t, user, *number);
 	if (why != NULL)
 		return why;
 	/* An external directory does not notify us of removed users. */

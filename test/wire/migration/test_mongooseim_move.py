@@ -173,6 +173,27 @@ def test_imported_tokens_follow_the_source(site, connect):
     assert auth_token.login(connect, site, token)[0].bare == ROMEO.jid
 
 
+def test_a_new_holder_does_not_inherit_the_imported_tokens(site, connect):
+    def sync(created, *flags):
+        path = site.folder / "site.xml"
+        path.write_text(users("<user name='juliet' password='%s' meerkat-created='%s'>%s</user>" % (
+            created, created, tokens(1, None)), domain=DOMAIN))
+        return site.server.ctl("account", "import", str(path), *flags).stdout
+
+    def logs_in(kind, issued, validity, *rest):
+        body = "\0".join([kind, JULIET.jid, str(int(issued) + validity + 62167219200), *rest]).encode()
+        token = base64.b64encode(body + b"\0" + hmac.new(TOKEN_KEY, body, "sha384").hexdigest().encode())
+        return succeeds(lambda: auth_token.login(connect, site, token.decode()))
+
+    def valid(issued):
+        return [logs_in("access", issued, 3600), logs_in("refresh", issued, 25 * 86400, "1")]
+    before = time.time()
+    sync("first")
+    assert valid(before) == [True, True]
+    assert "set aside" in sync("second", "--sync", "--accept", "new-holders")
+    assert valid(before) == [False, False] and valid(time.time() + 2) == [True, True]
+
+
 @pytest.mark.parametrize("commands", [
     [("account", "password", JULIET.jid, "a newer one")], [("account", "logout", JULIET.jid)],
     [("auth-token", "revoke", JULIET.jid), ("fast", "revoke", JULIET.jid)]], ids=lambda c: c[0][1])
