@@ -325,7 +325,7 @@ int show(const json_t *answer, bool as_json)
 		} else if (json_object_get(answer, "incomplete") != NULL) {
 			show_rows(answer);
 		}
-		complain(e != NULL ? e : "refused");
+		complain(e != NULL ? import_error(e) : "refused");
 		return EXIT_FAILED;
 	}
 	if (as_json) {

@@ -8,6 +8,8 @@
 #include <meerkat/copies.h>
 #include <meerkat/table_home.h>
 
+#include "census.h"
+
 static const struct mk_column copy_columns[] = {
 	[COPY_DOMAIN] = { "domain", MK_TEXT, MK_COL_PARTITION },
 	[COPY_ADDRESS] = { "address", MK_TEXT, MK_COL_SORT },
@@ -72,6 +74,32 @@ static int is_unfinished(struct mk_store *, const struct mk_value *copy, void *)
 int aside_is_interrupted(struct mk_store *st, const struct mk_jid *address)
 {
 	return aside_each(st, address, is_unfinished, NULL);
+}
+
+static int has_keys(struct mk_store *st, const struct mk_value *copy, void *keys)
+{
+	static const char start[] = "<scram-credentials";
+	const struct mk_value after[] = { mk_int(NO_MESSAGE), mk_int(-1) };
+	struct mk_cursor items = { .table = &aside_item_table, .partition = copy, .after = after };
+
+	MK_EACH_ROW(item, st, &items) {
+		const struct mk_str xml = mk_value_str(&item->v[ITEM_XML]);
+		struct census c = { 0 };
+		struct mk_elem *e;
+
+		if (mk_value_str(&item->v[ITEM_OPENING]).n == 0 && xml.n > strlen(start) &&
+			memcmp(xml.p, start, strlen(start)) == 0 &&
+			mk_elem_read(mk_store_arena(st), xml, &e) == 0)
+			census_add(&c, NULL, e);
+		if (c.keys == *(const int64_t *)keys)
+			return 1;
+	}
+	return mk_store_code(items.status);
+}
+
+int aside_has_keys(struct mk_store *st, const struct mk_jid *user, int64_t keys)
+{
+	return keys != 0 ? aside_each(st, user, has_keys, &keys) : 0;
 }
 
 /* The items go first, since only the copy's row leads to them. */

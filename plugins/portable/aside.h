@@ -47,6 +47,8 @@ int aside_start(struct mk_inst *i);
 typedef int aside_fn(struct mk_store *st, const struct mk_value *copy, void *arg);
 int aside_each(struct mk_store *st, const struct mk_jid *address, aside_fn *fn, void *arg);
 int aside_delete(struct mk_store *st, const struct mk_value *copy);
+/* 1 if a copy of the account has the keys of this digest (census.h). */
+int aside_has_keys(struct mk_store *st, const struct mk_jid *user, int64_t keys);
 /* 1 if aside_move was interrupted while it erased the original. */
 int aside_is_interrupted(struct mk_store *st, const struct mk_jid *address);
 

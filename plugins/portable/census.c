@@ -3,6 +3,8 @@
  */
 #include "census.h"
 
+#include <meerkat/hash.h>
+
 #include "inner.h"
 
 #define DEPTH 3 /* nothing that counts lies deeper in <user/> or <room/> */
@@ -68,7 +70,33 @@ static void add(struct census *c, const char *parent, const struct mk_elem *e, i
 		add(c, mk_elem_name(e), child, depth + 1);
 }
 
+static void add_key(struct census *c, struct mk_str stored_key)
+{
+	if (c->keys == 0 && stored_key.n != 0)
+		c->keys = (int64_t)(mk_fnv64(MK_FNV64_INIT, stored_key) >> 1 | 1);
+}
+
+void census_add_password(struct census *c, const char *password)
+{
+	static const char *const prefixes[] = { "scram:sha256,", "scram:sha512,", "scram:" };
+
+	for (size_t k = 0; password != NULL && k < sizeof prefixes / sizeof *prefixes; k++) {
+		const size_t n = strlen(prefixes[k]);
+
+		if (strncmp(password, prefixes[k], n) == 0)
+			add_key(c, (struct mk_str){ password + n, strcspn(password + n, ",") });
+	}
+}
+
 void census_add(struct census *c, const char *parent, const struct mk_elem *e)
 {
+	const bool is_of_user = parent == NULL || mk_streq(parent, "user");
+	int64_t ms;
+
+	if (is_of_user && mk_elem_is(e, "scram-credentials", NS_SCRAM))
+		add_key(c, mk_elem_child_text(e, "stored-key", NULL));
+	if (is_of_user && mk_elem_is(e, "query", "jabber:iq:last") &&
+		mk_time_parse(mk_strz(mk_elem_attr(e, "stamp")), &ms) == 0 && ms > 0)
+		c->active_ms = ms;
 	add(c, parent, e, 1);
 }

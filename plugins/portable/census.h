@@ -22,10 +22,14 @@ struct census {
 	uint32_t n[CENSUS_KINDS];
 	int64_t oldest_ms; /* of the archived and the waiting messages */
 	int64_t newest_ms; /* of the archived ones */
+	int64_t active_ms; /* the last activity */
+	int64_t keys;      /* a digest of the first salted key, or 0 */
 };
 
 /* Adds e and all that it contains. parent: the name of the element around it. */
 void census_add(struct census *c, const char *parent, const struct mk_elem *e);
+/* Adds the keys that ejabberd writes in the place of a password, which may be NULL. */
+void census_add_password(struct census *c, const char *password);
 /* The time of an archived or a waiting message, or of an inbox's entry; INT64_MAX if it has none. */
 int64_t import_time_of(const struct mk_elem *m);
 

@@ -11,16 +11,18 @@
 #include <meerkat/retention.h>
 #include <meerkat/svc/archive.h>
 
+#include "aside.h"
+
 #define DAY_MS INT64_C(86400000)
 #define NAMES 100
 
 /* An account or a room of the survey. */
 struct name {
 	struct mk_jid *address, *domain;
-	uint64_t created;
-	int64_t newest_ms;
+	uint64_t created, version;
+	int64_t newest_ms, active_ms, keys;
 	uint32_t n[CENSUS_KINDS];
-	bool is_revision;
+	bool is_revision, has_baseline;
 };
 
 struct losses {
@@ -43,6 +45,9 @@ struct findings {
 	int64_t compared, recreated;      /* names */
 	int64_t shortened;                /* archives that have lost their newest messages, but not all */
 	int64_t shortened_ms, emptied_ms; /* the newest message that such an archive, or an empty one, had */
+	int64_t active_ms;                /* the newest last activity of all */
+	int64_t undone_ms;                /* the newest one that an older one has replaced */
+	struct mk_buf reverted;           /* the first name that is as it was before, and how */
 	struct domains domains;           /* each with its place in `losses`, plus 1 */
 	struct losses *losses;
 	size_t losses_n;
@@ -187,6 +192,38 @@ static void compare_times(struct findings *f, const struct name *now, const uint
 		f->shortened_ms = newest_ms;
 	if (is_emptied && newest_ms > f->emptied_ms)
 		f->emptied_ms = newest_ms;
+	const int64_t active_ms = (int64_t)former[CENSUS_ACTIVE];
+
+	if (now->active_ms != 0 && now->active_ms < active_ms && active_ms > f->undone_ms)
+		f->undone_ms = active_ms;
+}
+
+static void note_reverted(struct findings *f, const struct name *now, const char *how)
+{
+	if (f->reverted.n == 0)
+		mk_buf_printf(&f->reverted, "%s %s", mk_jid_full(now->address), how);
+}
+
+static void compare_versions(struct findings *f, const struct name *now, const uint64_t *former)
+{
+	for (int k = CENSUS_VERSION + 1; now->version != 0 && k <= CENSUS_LAST; k++)
+		if (former[k] == now->version)
+			note_reverted(f, now,
+				now->keys != 0 ? "has the keys of a replaced password again"
+					       : "is in a replaced version again");
+}
+
+/* An account that was only suspended still has its baseline, and may come back. */
+static int compare_with_closed(struct findings *f, const struct name *now)
+{
+	if (now->has_baseline || f->reverted.n != 0 || import_is_passed_over(f->x, now->address, now->domain))
+		return 0;
+	const int r = aside_has_keys(f->x->st, now->address, now->keys);
+
+	if (r > 0)
+		note_reverted(f, now, "was closed, and is back with the same keys");
+	mk_store_job_end(f->x->st);
+	return r < 0 ? -MK_EAGAIN : 0;
 }
 
 /* sign: -1 takes back what 1 has counted. */
@@ -236,9 +273,10 @@ static struct baseline_key key_at(const struct findings *f, uint32_t at)
 static void compare_name(uint32_t at, const struct baseline *b, void *findings)
 {
 	struct findings *f = findings;
-	const struct name *now = &f->names[at / 2];
+	struct name *now = &f->names[at / 2];
 	uint64_t former[CENSUS_LAST + 1] = { 0 };
 
+	now->has_baseline = true;
 	if (!read_former(f->x, key_at(f, at), b, former))
 		return;
 	const bool is_recreated = !now->is_revision && now->created != 0 && former[HOLDER_CREATED] != 0 &&
@@ -249,6 +287,7 @@ static void compare_name(uint32_t at, const struct baseline *b, void *findings)
 	f->compared++;
 	f->recreated += is_recreated;
 	compare_times(f, now, former);
+	compare_versions(f, now, former);
 	if (!is_recreated)
 		count_losses(f, now->domain, now->n, former, 1);
 }
@@ -259,8 +298,10 @@ static int compare_names(struct findings *f)
 
 	for (uint32_t k = 0; k < 2 * f->n; k++)
 		keys[k] = key_at(f, k);
-	const int r = baseline_each_of(f->x->st, keys, 2 * f->n, compare_name, f);
+	int r = baseline_each_of(f->x->st, keys, 2 * f->n, compare_name, f);
 
+	for (uint32_t k = 0; r == 0 && k < f->n; k++)
+		r = compare_with_closed(f, &f->names[k]);
 	while (f->n > 0) {
 		mk_jid_unref(&f->names[--f->n].address);
 		mk_jid_unref(&f->names[f->n].domain);
@@ -318,6 +359,9 @@ static int read_name(struct findings *f, const struct mk_elem *e)
 	holder_read(f->x, &h, e);
 	const int64_t oldest_ms = earlier(h.oldest_ms, number_of(e, "oldest"));
 	struct name name = { .created = h.created,
+		.version = holder_version(&h, number_of(e, "keys")),
+		.keys = number_of(e, "keys"),
+		.active_ms = number_of(e, "active"),
 		.is_revision = h.is_revision,
 		.newest_ms = h.newest_ms >= 0 ? h.newest_ms : number_of(e, "newest") };
 
@@ -336,6 +380,7 @@ static int read_name(struct findings *f, const struct mk_elem *e)
 		domains_add(&f->hosts, host);
 		f->oldest_ms = earlier(f->oldest_ms, h.oldest_ms);
 		f->newest_ms = name.newest_ms > f->newest_ms ? name.newest_ms : f->newest_ms;
+		f->active_ms = name.active_ms > f->active_ms ? name.active_ms : f->active_ms;
 	}
 	mk_jid_unref(&host);
 	mk_jid_unref(&address);
@@ -380,10 +425,24 @@ static bool has_lost_newest(const struct findings *f)
 			!holder_may_have_expired(f->oldest_ms, f->emptied_ms));
 }
 
+/* The sign that the source is older than at the last import, or NULL. An administrator can set a last
+ * activity back, so that counts only if the source has nothing newer. */
+static const char *sign_of_age(struct findings *f)
+{
+	if (has_lost_newest(f) || (f->shortened > IMPORT_FEW && f->shortened > f->compared / 100))
+		return "it lacks the newest messages that it had before";
+	if (f->reverted.n != 0)
+		return mk_buf_z(&f->reverted);
+	if (f->undone_ms > f->active_ms && f->undone_ms > f->newest_ms)
+		return "its users' last activity is older than before";
+	return NULL;
+}
+
 /* Adds a line to `why` for each doubt that the operator has not settled. */
-static void decide(const struct findings *f, struct mk_buf *why)
+static void decide(struct findings *f, struct mk_buf *why)
 {
 	const unsigned accepts = f->x->c->accepts;
+	const char *older = sign_of_age(f);
 
 	if (!(accepts & ACCEPT_OTHER_SOURCE) && !f->is_known && f->has_other)
 		explain(why,
@@ -395,11 +454,11 @@ static void decide(const struct findings *f, struct mk_buf *why)
 			"%llu of %llu accounts and rooms were created at other times than the imported ones, "
 			"so this may be another site. If it is the right one, add --accept other-source",
 			(unsigned long long)f->recreated, (unsigned long long)f->compared);
-	if (!(accepts & ACCEPT_OLDER_SOURCE) &&
-		(has_lost_newest(f) || (f->shortened > IMPORT_FEW && f->shortened > f->compared / 100)))
+	if (!(accepts & ACCEPT_OLDER_SOURCE) && older != NULL)
 		explain(why,
-			"the source has gone back in time: it lacks the newest messages that it had before. "
-			"If that is meant, as after a restore, add --accept older-source");
+			"the source has gone back in time: %s. "
+			"If that is meant, as after a restore, add --accept older-source",
+			older);
 	if (!(accepts & ACCEPT_REMOVALS) && f->mass_removal.n != 0)
 		explain(why,
 			"the source has lost %.*s, so it may be incomplete. To remove them here too, "
@@ -439,6 +498,7 @@ int check_source(struct importing *x, bool has_survey)
 	}
 	mk_buf_free(&why);
 	mk_buf_free(&f.mass_removal);
+	mk_buf_free(&f.reverted);
 	mk_jid_unref(&f.messages.owner);
 	mk_jid_unref(&f.files.owner);
 	domains_free(&f.hosts);

@@ -17,6 +17,7 @@
 #define USED "left open: they are gone at the source, but have been used here"
 #define SHARED "left open: the source lacks them, but may not be the only one that has brought them"
 #define MOVED "they have moved here already; name one to include it"
+#define DISABLED "disabled; their data stays, so run 'domain remove' before a name is used again"
 #define MANY "left open: most are gone at the source, which may be incomplete; see --accept removals"
 
 /* The sources that have listed a dynamic domain, and what --close-gone has done with it. */
@@ -288,7 +289,7 @@ static int close_domain(struct importing *x, const struct mk_jid *domain, bool i
 		tally_add(&x->tally, "domains",
 			t.stays != NULL          ? t.stays
 				: x->c->is_trial ? "would be disabled"
-						 : "disabled",
+						 : DISABLED,
 			1, domain);
 	mk_store_job_end(x->st);
 	return r;

@@ -51,6 +51,23 @@ void holder_read_domain(struct importing *x, const struct mk_jid *domain, const 
 		*domains_add(&x->tenants, domain) = digest_of(tag, MK_PORTABLE_CREATED);
 }
 
+/* A return to a former version forgets the later ones, so the source can go forward again. ejabberd takes the
+ * keys away during a ban, and then gives the same ones back. */
+static void note_version(const struct account *a)
+{
+	const uint64_t now = a->suspended != NULL ? 0 : holder_version(&a->holder, a->census.keys);
+	uint64_t from = CENSUS_VERSION, to = CENSUS_VERSION;
+
+	while (now != 0 && from <= CENSUS_LAST && compare_digests(a, from)[BASE] != now)
+		from++;
+	if (from > CENSUS_LAST) {
+		compare_digests(a, to++)[SOURCE] = now;
+		from = CENSUS_VERSION;
+	}
+	while (from <= CENSUS_LAST && to <= CENSUS_LAST)
+		compare_digests(a, to++)[SOURCE] = compare_digests(a, from++)[BASE];
+}
+
 void holder_note_census(const struct importing *x, struct account *a)
 {
 	const struct holder *h = &a->holder;
@@ -71,6 +88,10 @@ void holder_note_census(const struct importing *x, struct account *a)
 
 		n[SOURCE] = source_lacks(x, census_kinds[k].element) ? n[BASE] : a->census.n[k];
 	}
+	uint64_t *active = compare_digests(a, CENSUS_ACTIVE);
+
+	active[SOURCE] = a->census.active_ms != 0 ? (uint64_t)a->census.active_ms : active[BASE];
+	note_version(a);
 }
 
 static int is_copy(struct mk_store *, const struct mk_value *, void *)

@@ -604,6 +604,7 @@ static void read_credentials(struct importing *x, struct account *a, const struc
 	const char *why = credentials_read(e, a->keys, &a->keys_n);
 	struct mk_arena *t = mk_arena_new();
 
+	census_add(&a->census, NULL, e);
 	if (why != NULL)
 		tally_add(&x->tally, "passwords", mk_arena_printf(t, "left out: %s", why), 1, a->user);
 	mk_arena_free(&t);
@@ -630,6 +631,7 @@ static void read_password(struct importing *x, struct account *a, const struct m
 		a->has_secret = true;
 		return;
 	}
+	census_add_password(&a->census, text);
 	why = credentials_read_old(mk_strz(text), a->keys, &a->keys_n);
 	if (why != NULL)
 		tally_add(&x->tally, "passwords", "left out: these SCRAM keys can't be read", 1, a->user);

@@ -233,8 +233,17 @@ bool local_digests(const struct importing *x, const struct mk_jid *domain, struc
 
 /* Stored keys of the baseline. NEWEST is the time of the newest message that the source has ever had. */
 enum { HOLDER_CREATED = 8, HOLDER_ARCHIVE, HOLDER_NEWEST, HOLDER_DOUBT, HOLDER_DOMAIN };
-/* Those of its census at the last import. */
-enum { CENSUS_NEWEST = HOLDER_DOMAIN + 1, CENSUS_FIRST, CENSUS_LAST = CENSUS_FIRST + CENSUS_KINDS - 1 };
+/* Those of its census at the last import. The keys behind CENSUS_VERSION have the versions before that one,
+ * from the newest to the oldest. */
+enum { CENSUS_NEWEST = HOLDER_DOMAIN + 1, CENSUS_FIRST, CENSUS_ACTIVE = CENSUS_FIRST + CENSUS_KINDS };
+enum { CENSUS_VERSION = CENSUS_ACTIVE + 1, CENSUS_LAST = CENSUS_VERSION + 8 };
+
+/* A value that a running source never has again once it has replaced it, or 0. A new password has a new
+ * salt, even if it is a former one. */
+static inline uint64_t holder_version(const struct holder *h, int64_t keys)
+{
+	return keys != 0 ? (uint64_t)keys : h->created;
+}
 
 /* tag may be NULL, for a name that the document lacks. */
 void holder_read(const struct importing *x, struct holder *h, const struct mk_elem *tag);

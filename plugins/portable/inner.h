@@ -46,8 +46,8 @@
 /* With the value "true" on <host/>: this dynamic domain was disabled. */
 #define MK_PORTABLE_DISABLED "meerkat-disabled"
 /* The first child of <server-data/>, of MK_PORTABLE_NS_ACCOUNT. It has a <name jid='...'/> for each account
- * and room, with the attributes above, those of census_kinds, and the times oldest, newest and
- * oldest-file. */
+ * and room, with the attributes above, those of census_kinds, the times oldest, newest, active and
+ * oldest-file, and the digest keys. */
 #define MK_PORTABLE_SURVEY "survey"
 /* Of <suspended>REASON</suspended> in <user/>, and of <damaged/>: a sync must remove nothing of it. */
 #define MK_PORTABLE_NS_ACCOUNT "urn:meerkat:portable:account"

@@ -86,6 +86,13 @@ int import_status(const json_t *answer)
 	return n != 0 ? EXIT_FAILED : 0;
 }
 
+/* A converter that has written nothing has said why. */
+const char *import_error(const char *error)
+{
+	return is_converting && strstr(error, "there is no XML in it") != NULL ? "the source can't be read"
+		: error;
+}
+
 /* Moves an option and its value from words to the arguments of meerkat-convert. Returns 2, or 0. */
 static int take_option(const char *option, char **words, int *n, char **convert)
 {

@@ -63,6 +63,8 @@ pid_t import_begin(char **words, int *n);
 int verify_status(const json_t *answer);
 /* The same after `account import`. */
 int import_status(const json_t *answer);
+/* What to tell for this error of the server. */
+const char *import_error(const char *error);
 /* Asks for reports of progress, if the command has them and the caller has not said how often. */
 void progress_ask(const json_t *command, json_t *args);
 /* Settles whether the server talks to the converter of import_begin, which waits for that. */

@@ -107,8 +107,9 @@ void survey_begin(void)
 	/* An import takes what it can of a damaged source, and then reports the same error. */
 	if (status != 0 && survey_use == SURVEY_SYNC) {
 		pass_on(said, 0, INT64_MAX, write_error);
-		fail("nothing was changed, because the source can't be read whole. To sync what can be read, "
-		     "add --accept unreadable");
+		fail("nothing was changed, because the source can't be read whole%s",
+			*outcome->blamed != '\0' ? ". To sync what can be read, add --accept unreadable"
+						 : "");
 	}
 	if (status != 0 && survey_use == SURVEY_PARTIAL)
 		out_unread("accounts rooms");
@@ -184,6 +185,7 @@ void survey_open(const struct mk_elem *tag, const char *host)
 	memset(&current, 0, sizeof current);
 	if (mk_streq(mk_elem_name(tag), "service"))
 		return;
+	census_add_password(&current.census, mk_elem_attr(tag, "password"));
 	current.line = mk_elem_new(out->arena, "name", MK_PORTABLE_NS_ACCOUNT);
 	for (size_t k = 0; k < sizeof copied / sizeof *copied; k++)
 		if (mk_elem_attr(tag, copied[k]) != NULL)
@@ -215,6 +217,8 @@ void survey_close(void)
 	set_number("oldest", current.census.oldest_ms);
 	set_number("newest", current.census.newest_ms);
 	set_number("oldest-file", current.oldest_file_ms);
+	set_number("active", current.census.active_ms);
+	set_number("keys", current.census.keys);
 	mk_elem_render(&text, current.line, MK_PORTABLE_NS_ACCOUNT);
 	temp_write(lines, text.p, text.n, outcome->lines_size);
 	outcome->lines_size += (int64_t)text.n;

@@ -210,3 +210,8 @@ def test_invitations_make_no_more_accounts_than_before(invites):
         "accounts: true", "operators").reports(CLOSED, "invitations to accounts")
     for register in "mod_ping: {}", "mod_register: { allow_modules: [ mod_register_web ] }":
         invites(everybody, register).has("invite: ").lacks("accounts: true", "operators")
+
+
+def test_sasl2_and_bind2_are_not_reported_as_lost(config):
+    made = config(SIMPLE + "[modules.mod_sasl2]\n[modules.mod_bind2]\n[modules.mod_unheard_of]\n")
+    assert "mod_unheard_of" in made.stderr and "sasl2" not in made.stderr and "bind2" not in made.stderr

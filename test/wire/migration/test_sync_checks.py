@@ -1,6 +1,7 @@
 """An import or a sync checks its source first, and changes nothing if it has a doubt."""
 
 import os
+import re
 import time
 
 import pytest
@@ -8,7 +9,7 @@ import pytest
 import support.convert
 from mk import Account, AuthFailed, postgres
 from support.convert import DOMAIN, MONGOOSEIM, PgSql, packet
-from support.portable import PIE, rows
+from support.portable import PIE, rows, scram
 
 database = support.convert.database  # a fixture
 DAY, NOW = 86400, int(time.time())
@@ -297,3 +298,67 @@ def test_the_time_limits_of_the_source_do_not_apply(site, database, plain_psql):
     site.path = database.address()
     assert site.bring()["accounts", "stored"] == 1
     site.bring("--sync")
+
+
+def salted(name, password, salt, form="element"):
+    keys = scram(password, salt.encode())
+    if form == "element":
+        return "<user name='%s'>%s</user>" % (name, keys)
+    return user(name, password="scram:%s,4096" % ",".join(
+        re.search("<%s>(.*?)<" % part, keys)[1] for part in ("stored-key", "server-key", "salt")))
+
+
+@pytest.mark.parametrize("form", ["element", "attribute"])
+def test_keys_that_were_replaced_show_an_older_source(site, connect, form):
+    site.write(salted("bert", "first", "a", form)).bring()
+    for password, salt in ("second", "b"), ("first", "c"), ("third", "d"):
+        site.write(salted("bert", password, salt, form)).bring("--sync")
+    for password, salt in ("first", "c"), ("first", "a"):
+        said = site.write(salted("bert", password, salt, form)).refusal("--sync")
+        assert "older-source" in said and BERT in said
+    site.bring("--sync", "--accept", "older-source")
+    site.bring("--sync", "--full")
+    site.write(salted("bert", "third", "d", form)).bring("--sync")
+    connect(Account("bert", DOMAIN, "third"), server=site.server)
+
+
+def test_a_plain_password_and_the_keys_of_a_banned_user_may_come_back(site, connect):
+    before = user("anna"), salted("bert", "first", "a")
+    banned = salted("bert", "random", "b").replace(
+        "</user>", "<suspended xmlns='urn:meerkat:portable:account'/></user>")
+    site.write(*before).bring()
+    site.write(user("anna", password="next"), banned).bring("--sync")
+    site.write(*before).bring("--sync")
+    for name, password in ("anna", "secret"), ("bert", "first"):
+        connect(Account(name, DOMAIN, password), server=site.server)
+
+
+def test_a_closed_account_that_is_back_with_its_keys_shows_an_older_source(site, connect):
+    both = user("anna"), salted("bert", "first", "a")
+    site.write(*both).bring()
+    site.write(both[0]).bring("--sync")
+    site.write(*both).bring("--sync")
+    assert site.suspended() == []
+    site.write(both[0]).bring("--sync", "--close-gone")
+    said = site.write(*both).refusal("--sync")
+    assert "older-source" in said and BERT in said
+    site.write(both[0], salted("bert", "first", "b")).bring("--sync")
+    connect(Account("bert", DOMAIN, "first"), server=site.server)
+
+
+def test_an_older_last_activity_shows_an_older_source(site):
+    def write(*ages):
+        return site.write(*(user("u%d" % k, "<query xmlns='jabber:iq:last' stamp='%s'/>" % time.strftime(
+            "%FT%TZ", time.gmtime(NOW - days * DAY))) for k, days in enumerate(ages)))
+    write(5, 3).bring()
+    assert "older-source" in write(5, 4).refusal("--sync")
+    # An administrator has set one back while the site went on. Then the newest account is removed.
+    write(9, 2).bring("--sync")
+    write(9).bring("--sync")
+
+
+def test_a_source_that_cannot_be_read_gets_no_useless_advice(site):
+    site.write(user("bert")).bring()
+    site.path.write_text(site.path.read_text()[:-10])
+    said = site.refusal("--sync")
+    assert "nothing was changed" in said and "--accept" not in said and "no XML" not in said

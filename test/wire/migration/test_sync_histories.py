@@ -78,7 +78,7 @@ def test_a_sync_ends_where_a_fresh_import_would(source, meerkat, tmp_path):
         data, before = source.damaged(tmp_path / ("damaged-%d" % left), chance), exported()
         for words in [], ["--accept", "unreadable"]:
             done = synced.ctl("import", *data, "--sync", *words, check=False)
-            assert "unreadable" in done.stderr or "damaged" in done.stderr or words, done.stdout + done.stderr
+            assert words or re.search("be read whole|damaged", done.stderr), done.stdout + done.stderr
             assert exported() == before, done.stdout + done.stderr
 
     def exported():

@@ -410,7 +410,9 @@ def test_close_gone_closes_what_nobody_has_used_and_a_later_sync_opens_it(site):
     assert site.bring("--sync", "--close-gone", "--dry-run")["domains", "would be disabled"] == 1
     assert site.is_enabled(TENANT) and site.suspended() == [cleo.jid, dora.jid] and site.aside() == []
 
-    assert site.bring("--sync", "--close-gone")["accounts", USED] == 1
+    report = site.bring("--sync", "--close-gone")
+    assert report["accounts", USED] == 1
+    assert any(what == "domains" and "domain remove" in result for what, result in report)
     assert not site.is_enabled(TENANT) and site.suspended() == []
     assert sorted(site.aside()) == [cleo.jid, dora.jid, HALL.jid, TEAM]
     with pytest.raises(AuthFailed):

@@ -178,7 +178,7 @@ static void take_default_backend(struct node *options)
 		return;
 	set(result.storage, "default", "dqlite");
 	note(CHANGED, "Mnesia: dqlite takes its place, and needs three nodes to survive the loss of one; "
-		"`meerkatctl import FILE` reads what `mongooseimctl mnesia dump FILE` writes");
+		"`meerkatctl import FILE` reads what `mongooseimctl mnesia dump --path FILE` writes");
 	if (has_archive) {
 		set(child(child(result.storage, "backends", MAP), "dqlite", MAP), "max_size", "1GB");
 		note(CHANGED, "mod_mam: dqlite keeps all data in memory; give large archives another "

@@ -485,10 +485,14 @@ static void read_fast_tokens(struct host *h, struct node *module)
 	set(fast, "rotation", format("%llds", (long long)(age > 0 ? age / SECOND : 0)));
 }
 
+/* The server does that without a plugin. */
+static void read_built_in(struct host *, struct node *) {}
+
 static const struct module modules[] = {
 	{ "mod_adhoc", .ours = "adhoc", OPTIONS(OPTION("report_commands_node", "list_node", AS_FLAG)) },
 	{ "mod_amp", .ours = "amp" },
 	{ "mod_auth_token", .read = read_tokens },
+	{ "mod_bind2 mod_sasl2", .read = read_built_in },
 	{ "mod_blocking mod_privacy", .ours = "blocking" },
 	{ "mod_bosh", .ours = "bosh http",
 		OPTIONS(RANGE("inactivity", "inactivity", AS_SECONDS, SECOND, HOUR, "1h"),
