@@ -117,8 +117,8 @@ static const struct mk_http_client_response *send_request(struct mk_inst *i, str
 		code = code_of(a, &q, res);
 		if (mk_streq(code, "SignatureDoesNotMatch"))
 			mk_secret_reread(c->secret);
-	} while ((is_temporary(res->status, code) || (res->status == 403 && q.aws_secret != mk_secret(c->secret))) &&
-		repeated++ < RETRIES);
+	} while ((is_temporary(res->status, code) ||
+		(res->status == 403 && q.aws_secret != mk_secret(c->secret))) && repeated++ < RETRIES);
 	return res;
 }
 
