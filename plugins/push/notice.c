@@ -1,5 +1,6 @@
 #include "notice.h"
 
+#include <meerkat/chat.h>
 #include <meerkat/compact.h>
 #include <meerkat/content.h>
 
@@ -103,6 +104,14 @@ bool push_is_notable(const struct mk_stanza *s)
 		return false;
 	return mk_elem_child_text(e, "body", NULL).n != 0 || is_invitation(e) ||
 	       push_has_encrypted_text(e) || mk_message_contains(e, MK_CONTENT_FILE);
+}
+
+bool push_is_change(const struct mk_stanza *s)
+{
+	static const struct child changes[] = { { "replace", MK_NS_CORRECTION },
+		{ "reactions", MK_NS_REACTIONS }, { NULL, NULL } };
+
+	return find_child(mk_stanza_elem(s), changes) != NULL && !push_is_encrypted(mk_stanza_elem(s));
 }
 
 bool push_is_eligible(const struct mk_stanza *s)

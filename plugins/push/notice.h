@@ -11,6 +11,8 @@
 /* Whether the message deserves a notification: a text, also an encrypted one, an invitation or a call.
  * Not a retraction, nor the history that a room sends to a client that enters. */
 bool push_is_notable(const struct mk_stanza *s);
+/* Whether it is an edit or a reaction, and so no message of its own. An encrypted one does not count. */
+bool push_is_change(const struct mk_stanza *s);
 /* Whether the operator's rules may choose it. Not an error, nor a room's history or status. */
 bool push_is_eligible(const struct mk_stanza *s);
 /* Whether the sender asks that it be stored (XEP-0334). */

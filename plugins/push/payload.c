@@ -5,6 +5,7 @@
 
 #include <gnutls/crypto.h>
 #include <gnutls/gnutls.h>
+#include <meerkat/chat.h>
 #include <meerkat/json.h>
 
 #include "../lib/json-fit/fit.h"
@@ -26,12 +27,38 @@ static bool is_call_end(const struct payload *p)
 
 /* ---- XEP-0357 7 ------------------------------------------------------------------------------ */
 
+/* Whoever has a file's URL can fetch it. */
+static bool names_url(const char *text, const struct mk_json *files)
+{
+	for (size_t k = 0; k < mk_json_count(files); k++)
+		if (strstr(text, json_text_at(mk_json_at(files, k), "url")) != NULL)
+			return true;
+	return false;
+}
+
+/* What the sender has written, without fallbacks; or else the name of the first file. */
+static struct mk_str text_of(const struct payload *p)
+{
+	const struct mk_elem *e = mk_stanza_elem(p->message);
+	struct mk_json *form = p->shows_fallback || push_is_encrypted(e) ? NULL
+		: mk_chat_json(e, MK_STR(""), 0);
+	const struct mk_json *files = mk_json_get(form, "files");
+	const char *text = json_text_at(form, "text");
+	struct mk_str shown = mk_elem_child_text(e, "body", NULL);
+
+	if (*text == '\0' || names_url(text, files))
+		text = json_text_at(mk_json_at(files, 0), "name");
+	if (files != NULL)
+		shown = mk_strz(mk_arena_strdup(mk_turn_arena(), names_url(text, files) ? "" : text));
+	mk_json_free(&form);
+	return shown;
+}
+
 /* App servers, such as that of Conversations, send a notification with high priority only if it has a body.
  * So a call always has one, and its end has none. */
 static struct mk_str summary_body(const struct payload *p)
 {
-	struct mk_str body = p->shows_body ? mk_elem_child_text(mk_stanza_elem(p->message), "body", NULL)
-		: MK_STR_NONE;
+	struct mk_str body = p->shows_body ? text_of(p) : MK_STR_NONE;
 
 	if (is_call_end(p) && p->shows_call_end)
 		return mk_strz(p->step == CALL_RETRACTED ? "Missed call" : "Call taken on another device");

@@ -26,7 +26,7 @@ struct payload {
 	bool shows_call_end;           /* a browser has to show every notification */
 	struct names names;
 	/* the operator's settings */
-	bool shows_sender, shows_body, shows_names;
+	bool shows_sender, shows_body, shows_fallback, shows_names;
 	const char *text;              /* may be NULL                           */
 };
 

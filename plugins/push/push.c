@@ -41,7 +41,9 @@ static struct mk_workaround wa_all_devices = MK_WORKAROUND("push.all-devices", 0
 	"Messages that the last client leaves unacknowledged notify all devices, also at a logout.");
 static struct mk_workaround wa_strict_form = MK_WORKAROUND("push.strict-form", 0,
 	"A form with a field that has no value is refused.");
-static struct mk_workaround *const workarounds[] = { &wa_all_devices, &wa_strict_form, NULL };
+static struct mk_workaround wa_every_body = MK_WORKAROUND("push.every-body", 0,
+	"An edit or a reaction with a body notifies, and `body` shows fallback texts and the URLs of files.");
+static struct mk_workaround *const workarounds[] = { &wa_all_devices, &wa_strict_form, &wa_every_body, NULL };
 
 static const struct mk_conf_item items[] = {
 	MK_CONF_E(struct push_conf, when, "device", "device|account",
@@ -109,7 +111,9 @@ static bool has_rules(const struct mk_inst *i)
 
 static bool is_notable(const struct mk_inst *i, const struct mk_stanza *s)
 {
-	return has_rules(i) ? push_is_eligible(s) : push_is_notable(s);
+	if (has_rules(i))
+		return push_is_eligible(s);
+	return push_is_notable(s) && (!push_is_change(s) || mk_workaround(i, &wa_every_body));
 }
 
 /* ---- who sees a message ------------------------------------------------------------------------ */
@@ -303,6 +307,7 @@ static void notify(struct mk_inst *i, const struct notice *n, const struct devic
 	struct payload p = { .message = n->message, .count = n->count, .step = n->step,
 		.caller = caller != NULL ? caller : mk_stanza_from(n->message),
 		.is_call_data = is_call_data(i, n->message), .names = n->names,
+		.shows_fallback = mk_workaround(i, &wa_every_body),
 		.shows_sender = c->sender, .shows_body = c->body, .shows_names = c->names, .text = c->text };
 	struct batch *b;
 
