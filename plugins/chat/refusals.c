@@ -86,8 +86,8 @@ static void find_message(struct mk_inst *i, struct mk_store *st, void *note)
 	if (mk_streq(json_optional_at(answer, "code"), "try-again"))
 		mk_log(i, MK_WARN, "storage does not answer, so a refused message is not marked as failed",
 			"user=%s", mk_jid_full(h.user));
-	if (mk_streq(kind, "message") && tell_inbox(i, st, &h) < 0)
-		mk_log(i, MK_WARN, "storage does not answer, so a refused message leaves its chat read",
+	if ((mk_streq(kind, "message") || mk_streq(kind, "edit")) && tell_inbox(i, st, &h) < 0)
+		mk_log(i, MK_WARN, "storage does not answer, so a refused message stays in the list of chats",
 			"user=%s", mk_jid_full(h.user));
 	mk_json_free(&answer);
 }

@@ -63,6 +63,17 @@ bool entry_forget(struct mk_arena *a, const struct mk_jid *account, const struct
 	return e->message.p != was.message.p;
 }
 
+int entry_drop_last(struct mk_store *st, const struct mk_jid *account, struct entry *e,
+	const struct doubts *doubts)
+{
+	const struct mk_str empty = e->message = emptied(mk_store_arena(st), e->message);
+	const int r = recount(st, account, e, doubts);
+
+	if (e->message.p == empty.p && e->muted < mk_retention_ms() && e->unread == 0)
+		e->message = MK_STR_NONE;
+	return r < 0 ? r : 0;
+}
+
 int entry_forget_sender(struct mk_store *st, const struct mk_jid *account, struct entry *e)
 {
 	struct mk_arena *a = mk_store_arena(st);
@@ -72,11 +83,8 @@ int entry_forget_sender(struct mk_store *st, const struct mk_jid *account, struc
 	e->position = e->id;
 	if (has_own_last(a, account, e))
 		return was.unread != 0;
-	const struct mk_str empty = e->message = emptied(a, was.message);
-	const int r = recount(st, account, e, &(struct doubts){ 0 });
+	const int r = entry_drop_last(st, account, e, &(struct doubts){ 0 });
 
-	if (e->message.p == empty.p && e->muted < mk_retention_ms())
-		e->message = MK_STR_NONE;
 	return r < 0 ? r : e->message.p != was.message.p;
 }
 

@@ -192,6 +192,7 @@ struct doubts {
 	const struct marker *markers;  /* for other entries than the last message; the latest first */
 	struct mk_str retraction;      /* the latest <message/> of that kind, or none */
 	int64_t retraction_id;
+	const struct marker *refusals; /* of her messages, which the archive does not have yet */
 };
 /* In jobs: corrects e by the archive, if that has the conversation. 0, 1 if the archive is not up to date
  * yet, or an error. */
@@ -208,6 +209,10 @@ int refusal_apply(struct mk_store *st, const struct mk_jid *account, struct entr
 /* ---- copies.c: in jobs -------------------------------------------------------------- */
 
 extern const struct mk_copy_holder inbox_holder;
+/* Puts the message before it in the place of e's last one. Without one, e ends unless it is muted or
+ * unread. 0, or an error. */
+int entry_drop_last(struct mk_store *st, const struct mk_jid *account, struct entry *e,
+	const struct doubts *doubts);
 /* Takes the last message, which d covers, out of e. False: e has not changed. */
 bool entry_forget(struct mk_arena *a, const struct mk_jid *account, const struct mk_deletion *d,
 	struct entry *e);

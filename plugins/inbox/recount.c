@@ -35,6 +35,8 @@ struct search {
 	int64_t lowest, highest;
 	int64_t position, unread, unread_later;
 	struct entry message, notice;
+	const struct marker *refusals;
+	int64_t accepted; /* at least so many messages before the last entry were not refused */
 };
 
 static void visit(void *search, const struct mk_archive_entry *entry)
@@ -165,12 +167,37 @@ static bool is_blocked(const struct search *x, const struct mk_archive_entry *en
 				blocks(x, entry->with)));
 }
 
+/* A refusal comes after its message. So pages are read until they have more messages than refusals. */
+static void note_refusal(struct search *x, const struct mk_archive_entry *entry)
+{
+	const struct mk_elem *m = entry->message;
+
+	if (m != NULL && mk_streq(mk_elem_attr(m, "type"), "error") && mk_elem_attr(m, "id") != NULL) {
+		struct marker *r = mk_arena_alloc(x->kept, sizeof *r);
+
+		*r = (struct marker){ mk_arena_strdup(x->kept, mk_elem_attr(m, "id")), entry->id,
+			x->refusals };
+		x->refusals = r;
+		x->accepted--;
+	}
+	x->accepted += entry->id < x->e->id && kind_in(x, entry) == ENTRY_MESSAGE;
+	x->is_done = x->accepted > 0;
+}
+
+static bool is_refused(const struct search *x, const struct mk_archive_entry *entry)
+{
+	for (const struct marker *r = x->refusals; r != NULL; r = r->next)
+		if (entry->id < r->id && mk_streq(mk_elem_attr(entry->message, "id"), r->target))
+			return is_own(x, entry);
+	return false;
+}
+
 static void find_entry(struct search *x, const struct mk_archive_entry *entry)
 {
 	const enum entry_kind kind = kind_in(x, entry);
 	struct entry *found = kind == ENTRY_MESSAGE ? &x->message : kind == ENTRY_NOTICE ? &x->notice : NULL;
 
-	if (found == NULL || entry->id < found->id || is_blocked(x, entry))
+	if (found == NULL || entry->id < found->id || is_refused(x, entry) || is_blocked(x, entry))
 		return;
 	keep(x, found, (struct entry){ .id = entry->id, .message = text_of(x, entry) });
 	x->is_done |= kind == ENTRY_MESSAGE;
@@ -188,9 +215,13 @@ static void correct_entry(struct search *x, const struct mk_archive_entry *entry
 /* In place of a last entry of this kind, which is no message. */
 static int find_last(struct search *x, enum entry_kind kind)
 {
+	x->visit = note_refusal;
+	x->refusals = x->doubts->refusals;
+	int r = x->is_room ? 0 : walk(x, 0, 0, false);
+
 	x->visit = find_entry;
 	x->message = x->notice = (struct entry){ 0 };
-	int r = walk(x, 0, x->e->id, false);
+	r = r < 0 ? r : walk(x, 0, x->e->id, false);
 	const struct entry *found = x->message.id != 0 ? &x->message : &x->notice;
 
 	if (r < 0 || found->id == 0 || (found == &x->notice && kind == ENTRY_NOTICE))

@@ -1,7 +1,7 @@
 /*
- * inbox/refused.c - moves the read position back after the recipient has refused a message. In jobs.
+ * inbox/refused.c - takes a refused message out of the list, and moves the read position back. In jobs.
  *
- * Her own message moves it at once, and the refusal comes later. The row keeps the position from before her
+ * Her own message moves that at once, and the refusal comes later. The row keeps the position from before her
  * last messages. The archive tells which of those were refused, and what she has marked between them.
  */
 #include "../lib/first-giver/first_giver.h"
@@ -102,7 +102,7 @@ static int64_t find_position(struct undo *u, struct mk_store *st, const struct m
 	return 0;
 }
 
-int refusal_apply(struct mk_store *st, const struct mk_jid *account, struct entry *e, const char *refused)
+static int move_back(struct mk_store *st, const struct mk_jid *account, struct entry *e, const char *refused)
 {
 	struct undo u = { .account = account, .e = e, .refused = refused };
 	struct mk_jid *with;
@@ -122,6 +122,19 @@ int refusal_apply(struct mk_store *st, const struct mk_jid *account, struct entr
 	return position < 0 ? (int)position : 0;
 }
 
+int refusal_apply(struct mk_store *st, const struct mk_jid *account, struct entry *e, const char *refused)
+{
+	const struct doubts doubts = { .refusals = &(struct marker){ refused, INT64_MAX, NULL } };
+	const int r = move_back(st, account, e, refused);
+	struct mk_elem *last;
+
+	if (r < 0 || mk_elem_read(mk_store_arena(st), e->message, &last) < 0 ||
+		!mk_streq(mk_elem_attr(last, "id"), refused) ||
+		!mk_str_eq(author_of(last), mk_jid_bare(account)))
+		return r;
+	return entry_drop_last(st, account, e, &doubts);
+}
+
 int refusal_note(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
 	const struct mk_jid *with, const char *id)
 {
@@ -133,7 +146,7 @@ int refusal_note(struct mk_inst *i, struct mk_store *st, const struct mk_jid *ac
 	const enum mk_store_status s = settle(st, account, &w, &e, NULL, NULL);
 
 	/* The error reaches at most one of her clients, and before this. */
-	if (s == MK_STORE_OK && e.unread != 0)
+	if (s == MK_STORE_OK)
 		tell_from_job(i, account, &e);
 	return mk_store_failure(s);
 }

@@ -58,7 +58,8 @@ class Oracle:
         return [place for place in self.chats[chat].places if (user, place) not in self.purged]
 
     def messages(self, chat: str, user: str) -> list[int]:
-        return [place for place in self.kept(chat, user) if self.entries[place].text is not None]
+        return [place for place in self.kept(chat, user) if self.entries[place].text is not None
+                and not self.entries[place].is_refused]
 
     def unread(self, chat: str, user: str) -> int:
         return sum(place > self.chats[chat].positions[user] and self.entries[place].author != user

@@ -73,8 +73,7 @@ class Story:
 
     def _own(self, chat: str, user: str) -> int | None:
         return self._recent([place for place in self.oracle.messages(chat, user)
-                             if self.oracle.entries[place].author == user
-                             and not self.oracle.entries[place].is_refused])
+                             if self.oracle.entries[place].author == user])
 
     def send(self, chat: str, user: str) -> str:
         text = "text %d" % len(self.oracle.entries)

@@ -6,13 +6,15 @@ MEERKAT_TEST_SEEDS=1-200 chooses the stories.
 import contextlib
 import os
 import time
+import types
 
 import pytest
 
 import mk
 import mk.component
 from mk import inbox, push, sim
-from support.chat import App, Group, changes, listen
+from mk.api import Api, basic
+from support.chat import ROOT, App, Group, changes, listen
 from support.chat_story import UNREADING, Story
 from support.tombstones import retracts
 
@@ -73,7 +75,7 @@ def test_a_story(s, app_server, connect, seed):
         push.enable(phone, node=watched.jid)
     for _ in range(STEPS):
         what, chat, user = story.step()
-        if what in ("send", "edit") and user != watched.jid and \
+        if what == "send" and user != watched.jid and \
                 watched.jid in story.oracle.chats[chat].positions and seed % 2:
             assert badge(app_server, watched, story) == story.oracle.total(watched.jid), "\n".join(story.told)
         if story.random.random() < (0.03, 0.2, 1)[seed % 3]:
@@ -122,10 +124,60 @@ def test_refused_messages_leave_unread_what_she_has_not_marked(s, connect, count
     phone.send("".join("<message type='chat' to='%s' id='r%d'>%s</message>" % (bob.jid, k, xml)
                        for k, xml in enumerate(inside)))
     phone.until(lambda e: e.get("id") == "r%d" % count)
-    assert shown(alice, bob) == (2, "no")
+    assert shown(alice, bob) == (2, "c")
     inbox.change(phone, bob.jid, "<read>true</read>")
     say(alice, bob, "again")
-    assert shown(alice, bob) == (0, "again")
+    assert shown(alice, bob) == (0, "c")
+
+
+@pytest.mark.parametrize("cause", ["no account", "he blocks", "she blocks", "full"])
+def test_a_refused_message_makes_no_chat(site, connect, cause):
+    s = site(offline={"max_messages": 1})
+    alice, bob = App(s), App(s)
+    if cause == "no account":
+        bob = types.SimpleNamespace(jid="nobody@" + s.domain)
+    elif cause == "full":
+        with connect(bob.account, server=s) as phone:
+            phone.iq("set", "<prefs xmlns='urn:xmpp:mam:2' default='never'><always/><never/></prefs>")
+        App(s).send(bob, "waits")
+        time.sleep(1)
+    else:
+        blocker, blocked = (bob, alice) if cause == "he blocks" else (alice, bob)
+        blocker.ok("PUT", "/blocks/" + blocked.jid)
+    for _ in range(2):
+        alice.post(bob, text="Hi", client_id="c1")
+        time.sleep(1)
+        assert alice.chats() == {}
+    alice("PUT", "/chats/%s/messages/c1" % bob.jid, {"text": "Hello"})
+    time.sleep(1)
+    assert alice.chats() == {}
+
+
+def test_a_refused_message_is_not_the_last_until_it_passes(s):
+    alice, bob, carol = App(s), App(s), App(s)
+    say(alice, bob, "first")
+    say(alice, carol, "later")
+    bob.ok("PUT", "/blocks/" + alice.jid)
+    for id_ in "c1", "c2":
+        alice.send(bob, "refused", client_id=id_)
+    assert (shown(alice, bob), list(alice.chats())) == ((0, "first"), [carol.jid, bob.jid])
+    bob.ok("DELETE", "/blocks/" + alice.jid)
+    delete(alice, bob, say(alice, bob, "deleted"))
+    assert shown(alice, bob) == (0, "first")
+    alice.send(bob, "passes", client_id="c1")
+    delete(alice, bob, say(alice, bob, "deleted"))
+    assert (shown(alice, bob), list(alice.chats())) == ((0, "passes"), [bob.jid, carol.jid])
+
+
+@pytest.mark.parametrize("by_backend", [False, True])
+def test_deleting_her_history_takes_a_chat_from_her_list(site, by_backend):
+    s = site(mam={"user_deletion": not by_backend})
+    alice, bob = App(s), App(s)
+    say(alice, bob, "Hi")
+    assert shown(bob, alice) == (1, "Hi")
+    with Api(s.http, basic(*ROOT) if by_backend else bob.who) as api:
+        assert api("DELETE", "/api/v1/archives/%s?with=%s" % (bob.jid, alice.jid))[0] == 200
+    assert (shown(alice, bob), bob.chats()) == ((0, "Hi"), {})
 
 
 def test_an_edit_does_not_bring_back_a_purged_chat(s):

@@ -13,6 +13,7 @@ from mk.backends import metric
 from mk.dqlite import eventually
 from mk.nodes import Nodes
 from support.chat import App, changes, listen
+from support.filter import judge  # noqa: F401
 
 PLUGINS = {"default": {}, "silent": {"offline": {"report_unknown": False, "report_removed": False}},
            "only-removed": {"offline": {"report_unknown": False}},
@@ -56,6 +57,15 @@ def test_the_same_send_passes_once_the_account_exists(make_server):
     bob = App(s, s.account("bob"))
     alice.send(bob, "hello", client_id="c1")
     assert bob.entry(alice, "c1")["text"] == "hello"
+
+
+def test_a_filtered_message_makes_no_chat(make_server, judge):  # noqa: F811
+    s = listen(make_server(changes(filter={"url": judge.url}), start=False)).start()
+    alice, bob, carol = App(s), App(s), App(s)
+    alice.post(bob, text="spam")
+    alice.send(carol, "hello")
+    eventually(lambda: carol.jid in alice.chats())
+    assert list(alice.chats()) == [carol.jid]
 
 
 def test_each_node_reports_the_names_of_all_nodes():

@@ -223,9 +223,22 @@ def test_a_message_of_hers_that_reads_nothing_leaves_the_count(project, make_ser
             js("phone.chats[0].send('away').catch(() => {})")
         else:
             bob.send(alice, "away", **({"automatic": True} if hers == "automatic" else {}))
-        js("until(() => [phone, tablet].every((c) => c.chats[0].last.text === 'away' && c.unread === 2))")
+        lasts = ["two" if hers == "refused by HTTP" else "away", "away" if hers == "automatic" else "two"]
+        js("until(() => [phone, tablet].every((c, k) => c.chats[0].messages.length === 3 && "
+           "c.chats[0].last.text === lasts[k] && c.unread === 2))", lasts=lasts)
         alice.ok("DELETE", "/blocks/" + bob.jid)
         js("await phone.chats[0].markRead();\n until(() => phone.unread + tablet.unread === 0)")
+
+
+@pytest.mark.parametrize("cause", ["no account", "he blocks", "she blocks"])
+def test_a_discarded_message_leaves_no_chat(js, server, cause):
+    alice, bob = js.pair("direct")
+    if cause != "no account":
+        server.ctl("chat", "block", *[alice.jid, bob.jid][::1 if cause == "she blocks" else -1])
+    js("const chat = alice.chat(to); await chat.send('Hi').catch(() => {});\n"
+       "await until(() => chat.last.status === 'failed'); await chat.delete(chat.last);\n"
+       "until(() => alice.chats.length === 0)",
+       to="nobody@" + server.domain if cause == "no account" else bob.jid)
 
 
 def test_a_message_that_her_own_server_refuses_leaves_the_count(js):
@@ -314,6 +327,8 @@ def test_a_file_is_uploaded_and_sent(js):
     assert js("(await fetch(file.url)).text()", file=file) == "Grüße"
     error = js("failure(() => alice.upload(new Blob([new Uint8Array(200000)]), 'big.bin'))")
     assert error["code"] == "refused" and "big.bin" in error["message"]
+    error = js("failure(() => alice.upload(new File([], 'none.txt')))")
+    assert error["code"] == "invalid" and "none.txt is empty" in error["message"]
 
 
 def test_a_chat_that_is_never_loaded_forgets_old_messages_until_it_is(js):

@@ -109,6 +109,10 @@ export class ChatState implements Chat {
 	#markedId?: string;
 	/** The key of the user's last entry that has cleared the count. */
 	#clearedBy?: string;
+	/** The key of the last message that this client has written. It is shown as the last even if it fails. */
+	#written?: string;
+	/** The keys of the user's messages after the row's last one, which the other side has refused. */
+	readonly #refused = new Set<string>();
 
 	constructor(address: string, type: Header["type"], host: Host) {
 		this.address = address;
@@ -182,7 +186,11 @@ export class ChatState implements Chat {
 
 	get last(): Message | null {
 		const listed = this.#row?.last;
-		const lastOf = (messages: Message[]) => messages.findLast(({ deleted }) => !deleted);
+		const lastOf = (messages: Message[]) =>
+			messages.findLast(({ deleted, error, from, client_id }) => {
+				const key = keyOf(from, client_id);
+				return !deleted && (key === this.#written || !(error || this.#refused.has(key)));
+			});
 		return lastOf(this.messages) ?? (listed && lastOf(this.#fold([listed]))) ?? null;
 	}
 
@@ -245,8 +253,11 @@ export class ChatState implements Chat {
 		const message = this.#find(which);
 		const { user } = this.#host;
 		if (message.from !== user) await this.#moderate(message);
-		else if (message.error) this.#discard(message);
-		else await this.#enqueue(this.#item({ kind: "delete", ...this.#header(), target: message.id }));
+		else if (message.error) {
+			this.#discard(message);
+			// The attempt has put the chat at the top. The next connection reads the whole list anyway.
+			if (this.#host.session()) await this.#host.list().reread(this);
+		} else await this.#enqueue(this.#item({ kind: "delete", ...this.#header(), target: message.id }));
 	}
 
 	async react(which: string | Message, reactions: string[]): Promise<void> {
@@ -407,6 +418,14 @@ export class ChatState implements Chat {
 		this.unread = row?.unread ?? 0;
 		this.#lastId = last?.kind === "members" ? last.client_id : last?.id;
 		if (!this.hasWaiting) this.#markedId = undefined;
+		this.#refused.clear();
+		// A refusal reaches at most one of her clients. The others learn of it only by the row.
+		if (this.type === "group" || (last && last.kind !== "message")) return;
+		for (const { from, client_id, deleted, status } of this.messages.toReversed()) {
+			const key = keyOf(from, client_id);
+			if (key === row?.last?.key || (from !== this.#host.user && !deleted)) break;
+			if (status !== "sending") this.#refused.add(key);
+		}
 	}
 
 	async catchUp(session: Session): Promise<void> {
@@ -655,6 +674,7 @@ export class ChatState implements Chat {
 		this.#host.checkStarted();
 		const done = this.#outbox.add(item);
 		this.#host.saved?.put(item);
+		if (item.entry.kind === "message") this.#written = item.key;
 		if (!item.mayBeRepeat) this.#count(item);
 		else if (item.entry.kind === "message") this.#host.list().lift(this);
 		this.#changed();
@@ -728,6 +748,7 @@ export class ChatState implements Chat {
 			if (!isOwn) this.unread++;
 			else if (!isAutomatic) this.#clearCount(key);
 			this.#lastId = entry.id;
+			this.#refused.delete(key);
 			this.#host.list().lift(this, entry.id);
 		} else if (entry.kind === "read" && isOwn && entry.target === this.#lastId) {
 			this.#clearCount(key);

@@ -73,6 +73,7 @@ export class Uploads {
 	async store(blob: Blob, name: string, isForProfile: boolean): Promise<Attachment> {
 		check(blob instanceof Blob, "upload() takes a File or a Blob.");
 		check(checkText(name, "The name"), "A Blob needs a name: upload(blob, name).");
+		check(blob.size > 0, `${name} is empty, and the server stores no empty files.`);
 		const file = { name, type: blob.type || "application/octet-stream", size: blob.size };
 		const { put, get, headers } = await this.#host.online(async (session) => {
 			this.#service ??= await findUploadService(session, this.#host.user);
