@@ -394,6 +394,8 @@ static enum mk_verdict judge_sent(struct mk_inst *i, struct mk_ev_stanza *ev, co
 	    mk_stanza_type(ev->stanza) == MK_TYPE_UNSUBSCRIBE)
 		return MK_NEXT;
 	mk_metric_add(i, STOPPED_OUT, 1);
+	if (ev->session == NULL && mk_stanza_kind(ev->stanza) == MK_MESSAGE)
+		return mk_ev_refuse(ev, MK_ERR_NOT_ALLOWED, "the sender blocks this address");
 	if (ev->session != NULL && mk_session_is_open(ev->session))
 		refuse(ev);
 	return MK_DROP;

@@ -231,8 +231,10 @@ static bool take_member(void *arg, const char *key, const struct mk_json *value)
 
 	if (mk_json_get(t->x->args, key) != NULL) {
 		t->why = "an argument was given twice";
-	} else if (mk_json_type_of(value) != MK_JSON_NULL &&
-		   (arg_is(declared, "object") || arg_is(declared, "list"))) {
+	} else if (mk_json_type_of(value) == MK_JSON_NULL) {
+		if (mk_json_bool(mk_json_get(declared, "removable"), false))
+			json_put_str(t->x->args, key, MK_STR(""));
+	} else if (arg_is(declared, "object") || arg_is(declared, "list")) {
 		json_put_str(t->x->args, key, mk_json_write(t->x->c.arena, value));
 	} else if (mk_json_type_of(value) == MK_JSON_OBJECT && arg_has_fields(declared)) {
 		t->lines = mk_json_array();
@@ -241,7 +243,7 @@ static bool take_member(void *arg, const char *key, const struct mk_json *value)
 		mk_json_free(&t->lines);
 	} else if (mk_json_type_of(value) == MK_JSON_ARRAY && !has_only_texts(value)) {
 		t->why = mk_arena_printf(t->x->c.arena, "the array '%s' may contain only texts", key);
-	} else if (mk_json_type_of(value) != MK_JSON_NULL) {
+	} else {
 		copy = copy_of(t->x->c.arena, value);
 		if (copy != NULL)
 			mk_json_put(t->x->args, key, copy);

@@ -254,6 +254,24 @@ const struct mk_http http_functions = {
 	.form = get_form, .allows = http_allows, .domain = http_domain, .pages = http_pages,
 };
 
+/* The words of the commands' errors, as far as they have one. */
+static const char *problem_code(int status)
+{
+	switch (status) {
+	case 401:
+		return "unauthorized";
+	case 403:
+		return "not-allowed";
+	case 404:
+		return "not-found";
+	case 413:
+	case 429:
+		return "limit";
+	default:
+		return status >= 500 ? "try-again" : "invalid";
+	}
+}
+
 void http_req_plain(struct mk_http_req *r, int status)
 {
 	r->status = status;
@@ -264,8 +282,9 @@ void http_req_plain(struct mk_http_req *r, int status)
 	}
 	if (r->route != NULL && (r->route->flags & MK_HTTP_PROBLEMS)) {
 		set_field(r, "Content-Type", "application/problem+json");
-		write_content(r, mk_strz(mk_arena_printf(r->arena, "{\"title\":\"%s\",\"status\":%d}",
-			http_reason(status), status)));
+		write_content(r, mk_strz(mk_arena_printf(r->arena,
+			"{\"title\":\"%s\",\"status\":%d,\"code\":\"%s\"}", http_reason(status), status,
+			problem_code(status))));
 		return;
 	}
 	set_field(r, "Content-Type", "text/plain; charset=utf-8");

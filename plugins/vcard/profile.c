@@ -143,11 +143,12 @@ static int store_data(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, 
 
 static int update(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, const struct mk_jid *user)
 {
-	const char *name, *picture, *data;
+	const char *name, *picture, *data = mk_cmd_arg(c, "data");
 	int r = cmd_arg_text(c, "name", MK_PROFILE_NAME_BYTES, &name);
 
-	if (r < 0 || (r = cmd_arg_text(c, "picture", MK_PROFILE_PICTURE_BYTES, &picture)) < 0 ||
-		(r = cmd_arg_object(c, mk_store_arena(st), "data", DATA_BYTES, &data)) < 0)
+	if (r < 0 || (r = cmd_arg_text(c, "picture", MK_PROFILE_PICTURE_BYTES, &picture)) < 0)
+		return r;
+	if (!mk_streq(data, "") && (r = cmd_arg_object(c, mk_store_arena(st), "data", DATA_BYTES, &data)) < 0)
 		return r;
 	if (name != NULL && strpbrk(name, "\t\r\n") != NULL)
 		return mk_cmd_fail(c, -MK_EINVAL, "'name' must be one line");

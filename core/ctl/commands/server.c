@@ -319,6 +319,8 @@ static bool describe_one(void *arg, const struct mk_command *cmd, const struct m
 			"doc", a->doc);
 		if (v != NULL)
 			json_object_set_new(arg, "values", describe_values(v));
+		if (a->type & MK_ARG_REMOVABLE)
+			json_object_set_new(arg, "removable", json_true());
 		json_array_append_new(args, arg);
 	}
 	mk_cmd_row(c);

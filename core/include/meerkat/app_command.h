@@ -14,6 +14,8 @@ MK_BEGIN_DECLS
  */
 #define MK_ARG_OBJECT (MK_ARG_FILE_NEW + 1)
 #define MK_ARG_LIST (MK_ARG_FILE_NEW + 2)
+/* Beside a type: an empty text removes the stored value, and null in the body of a request stands for it. */
+#define MK_ARG_REMOVABLE 0x400
 
 /* Where and why mk_json_read refuses this text, as "line 1, column 7: ...", in a. NULL if it does not. */
 MK_API const char *mk_json_fault(struct mk_arena *a, struct mk_str text);

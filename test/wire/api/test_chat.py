@@ -284,6 +284,11 @@ def test_her_clients_get_copies_and_absent_ones_get_it_later(s, two, connect):
     assert phone.until(lambda e: text(e, "body") == "hello").get("from") == alice.jid
 
 
+def test_a_wrong_login_has_a_code(s):
+    status, problem = App(s, who="Bearer expired")("GET", "/chats")
+    assert (status, problem["code"]) == (401, "unauthorized")
+
+
 def test_block_lists(s, two, connect):
     alice, bob = two
     phone = connect(bob.account, server=s, presence="")
@@ -292,7 +297,8 @@ def test_block_lists(s, two, connect):
     phone.until(lambda e: child(e, "block") is not None)
     assert bob.ok("GET", "/blocks") == {"items": [{"jid": alice.jid}]}
     assert "pills" in s.ctl("blocking", "reports", s.domain).stdout
-    assert bob.post(alice, text="out", client_id="c1")[0] == 403
+    status, problem = bob.post(alice, text="out", client_id="c1")
+    assert status == 403 and "the sender blocks this address" in problem["detail"]
     alice.send(bob, "in")
     bob.ok("DELETE", "/blocks/" + alice.jid)
     assert bob.ok("GET", "/blocks") == {"items": []}

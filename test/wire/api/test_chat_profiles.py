@@ -276,3 +276,13 @@ def test_a_fixed_name_holds_in_the_vcard_4(strict: Any, connect: Any, access: st
     assert phone.iq("set", f"<pubsub xmlns='{PUBSUB}#owner'><delete node='{FOUR}'/></pubsub>").get(
         "type") == "result"
     assert vcard(phone, alice) == [("FN", "Alice")]
+
+
+@pytest.mark.parametrize("field", ["name", "picture", "data"])
+def test_null_removes_a_field(s: Any, field: str) -> None:
+    fields = {"name": "Alice", "picture": URL, "data": {"pinned": ["bob@example.org"]}}
+    alice = App(s)
+    assert alice.ok("PATCH", "/profile", fields) == {"jid": alice.jid, **fields}
+    assert alice.ok("PATCH", "/profile", {field: None}) == {"jid": alice.jid, **fields, field: None}
+    assert put(s, alice.jid, fields)[0] == put(s, alice.jid, {field: None})[0] == 200
+    assert alice.ok("GET", "/profile") == {"jid": alice.jid, **fields, field: None}

@@ -25,9 +25,12 @@ struct mk_profile {
 /* The arguments of a command that calls `update`. */
 /* clang-format off */
 #define MK_PROFILE_ARGS \
-	{ "name", MK_ARG_TEXT | MK_ARG_PRIVATE, true, "the name that others see; empty removes it" }, \
-	{ "picture", MK_ARG_TEXT | MK_ARG_PRIVATE, true, "the URL of a picture; empty removes it" }, \
-	{ "data", MK_ARG_OBJECT | MK_ARG_PRIVATE, true, "a JSON object of the app's own, of up to 4 KB" }
+	{ "name", MK_ARG_TEXT | MK_ARG_PRIVATE | MK_ARG_REMOVABLE, true, \
+		"the name that others see; empty removes it" }, \
+	{ "picture", MK_ARG_TEXT | MK_ARG_PRIVATE | MK_ARG_REMOVABLE, true, \
+		"the URL of a picture; empty removes it" }, \
+	{ "data", MK_ARG_OBJECT | MK_ARG_PRIVATE | MK_ARG_REMOVABLE, true, \
+		"a JSON object of the app's own, of up to 4 KB; empty removes it" }
 /* clang-format on */
 
 /* Both in version 1. The first is for accounts, and the second for rooms, of the giver's host type. */
