@@ -292,8 +292,8 @@ void upload_check_nodes(struct mk_inst *i, struct mk_check *check, struct mk_sto
 			x.away);
 	if (x.lost != 0)
 		mk_check_report(check, MK_CHECK_WARNING, "upload", type,
-			"start all nodes, or " MISSING_ADVICE,
-			"no node that is up has %s%ju of the files", bound, x.lost);
+			"start all nodes, or " MISSING_ADVICE, "no node that is up has %s%ju of the files",
+			bound, x.lost);
 	if (x.single != 0 && members == 1)
 		mk_check_report(check, MK_CHECK_OK, "upload", type, NULL,
 			"the cluster has one node, so each file has one copy");
