@@ -224,7 +224,7 @@ static int file_fetch(sqlite3_file *base, sqlite3_int64 at, int n, void **out)
 
 /* ---- writing ------------------------------------------------------------------------- */
 
-/* Appended frames are held, so that a small transaction takes one system call instead of two for each page. */
+/* Appended frames are held, so that a small transaction takes one system call, not two for each page. */
 static int write_frame_part(struct file *f, const void *from, int n, int64_t at)
 {
 	typeof(f->held) *held = &f->database->held;
