@@ -311,9 +311,9 @@ def test_a_disabled_domain_is_exported_with_its_data(new, tmp_path):
 
 
 def without_census(items):
-    """The keys 13 to 17 hold counts and a time. They are no items, and 0.4.0 lacks them."""
+    """The keys 13 to 27 hold counts, times and versions. They are no items, and 0.4.0 lacks them."""
     pairs = re.findall(b".{16}", base64.b64decode(items), re.DOTALL)
-    return base64.b64encode(b"".join(p for p in pairs if not 13 <= int.from_bytes(p[:8], "big") <= 17))
+    return base64.b64encode(b"".join(p for p in pairs if not 13 <= int.from_bytes(p[:8], "big") <= 27))
 
 
 def test_baselines_have_the_same_digests_in_every_version(new):
