@@ -172,7 +172,8 @@ class RoomStory:
             f = RoomFacts(Room("room%d@conference.%s" % (next(numbers), site.s.domain)), members_only,
                           password, k % 2 == 0, "none", standing == "listed")
             f.room.create(self.owner, persistentroom=1, membersonly=int(members_only), roomsecret=password,
-                          whois="anyone" if f.shows_addresses else "moderators")
+                          whois="anyone" if f.shows_addresses else "moderators",
+                          publicroom=int(site.is_remote))
             if standing != "listed":
                 self.affiliate(f, standing)
             if visit != "never":
