@@ -2,7 +2,7 @@
 
 import { el, language, t } from "./lib/parts.js";
 import { storage } from "./lib/storage.js";
-import { isRoom } from "./archive.js";
+import { compareIds, idKey, isRoom } from "./archive.js";
 import { isNarrow } from "./back.js";
 import { describeChange } from "./own-changes.js";
 import { MAX_COUNT, isVisible, messagesOf, unreadOf } from "./unread.js";
@@ -44,7 +44,8 @@ function keepConversation(chatboxes) {
 }
 
 // above and below: elements around the list.
-export function showRecent({ api, state, exports, labels }, { dayjs, html, render }, above, below) {
+export function showRecent(_converse, { dayjs, html, render }, above, below) {
+	const { api, state, exports, labels } = _converse;
 	const list = el("ul");
 	const section = el("section", { id: "recent" }, el("h2", {}, t("chats")), above, list, below);
 	let timer;
@@ -72,13 +73,14 @@ export function showRecent({ api, state, exports, labels }, { dayjs, html, rende
 	const places = new WeakMap();
 	function draw() {
 		const timeOf = ({ last }) => last?.get("time") ?? "", focused = document.activeElement;
+		const idOf = ({ chat, last }) => last?.get(idKey(_converse, chat));
 		const items = state.chatboxes
 			.filter((chat) => (isRoom(chat) || chat.get("type") === "chatbox") && chat.messages &&
 				!chat.get("closed"))
 			.map((chat) => ({ chat, last: messagesOf(chat).findLast(isVisible),
 				unsent: chat.messages.models.findLast((m) =>
 					m.get("delivery") === "unsent") }))
-			.sort((a, b) => timeOf(b).localeCompare(timeOf(a)))
+			.sort((a, b) => timeOf(b).localeCompare(timeOf(a)) || compareIds(idOf(b), idOf(a)))
 			.map((entry) => {
 				places.set(entry.chat, places.get(entry.chat) ?? el("li"));
 				render(row(entry), places.get(entry.chat));
