@@ -166,6 +166,10 @@ void mk_retraction_note(const struct mk_ev_stanza *ev, const struct mk_retractio
 	if (!mk_retraction_is_enabled(r))
 		return;
 	a = mk_arena_new();
+	const char *second = mk_retraction_target_uid(r) == 0 ? mk_retraction_second_key(a, owner, r->message)
+		: NULL;
+	if (second != NULL)
+		mk_tombstone_append_retracted(ev, owner, second, mk_elem_attr(r->message, "id"), r->uid);
 	mk_erased_note_retraction(r->owner, mk_tombstone_append_retracted(ev, owner,
 		mk_retraction_key(a, owner, r->message), mk_elem_attr(r->message, "id"), r->uid));
 	mk_arena_free(&a);

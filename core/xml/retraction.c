@@ -100,6 +100,16 @@ const char *mk_retraction_key(struct mk_arena *a, struct mk_str owner, const str
 	return key_of(a, kind, author_of(a, owner, retraction), id);
 }
 
+const char *mk_retraction_second_key(struct mk_arena *a, struct mk_str owner, const struct mk_elem *retraction)
+{
+	const char *xmlns = NULL, *id = mk_retraction_target(retraction, &xmlns);
+
+	if (!mk_streq(xmlns, NS_RETRACT) || !is_groupchat(retraction) ||
+	    strchr(address_of(retraction, "from"), '/') == NULL)
+		return NULL;
+	return key_of(a, "id", author_of(a, owner, retraction), id);
+}
+
 static const char *stanza_id_of(struct mk_arena *a, const struct mk_elem *message, const char *room,
 	int64_t uid)
 {
@@ -168,6 +178,7 @@ bool mk_retraction_select(const struct mk_retraction *r, struct mk_retractable *
 {
 	struct mk_arena *a = mk_arena_new();
 	const char *wanted = mk_retraction_key(a, mk_jid_bare(r->owner), r->message), *keys[MK_KEYS];
+	const char *second = mk_retraction_second_key(a, mk_jid_bare(r->owner), r->message);
 	uint32_t *first = mk_arena_alloc(a, (n + 1) * sizeof *first), found = n;
 	struct mk_map by_id = { 0 };
 
@@ -181,7 +192,7 @@ bool mk_retraction_select(const struct mk_retraction *r, struct mk_retractable *
 		if (keys[MK_KEY_ID] != NULL)
 			version_of(a, &by_id, keys[MK_KEY_ID], k)->first = first[k];
 		for (int x = 0; x < MK_KEYS; x++)
-			if (keys[x] != NULL && mk_streq(keys[x], wanted))
+			if (keys[x] != NULL && (mk_streq(keys[x], wanted) || mk_streq(keys[x], second)))
 				found = first[k];
 	}
 	for (uint32_t k = 0; k < n; k++)

@@ -1,8 +1,8 @@
 /*
  * xml/retraction.h - which messages a retraction names (public half: meerkat/tombstone.h)
  *
- * A retraction has one key, and a message several. A key includes the author, so nobody can name another's
- * message. Keys are stored as hashes, so their form must not change. owner is a bare address.
+ * A retraction has one or two keys, and a message several. A key includes the author, so nobody can name
+ * another's message. Keys are stored as hashes, so their form must not change. owner is a bare address.
  */
 #ifndef MK_XML_RETRACTION_H
 #define MK_XML_RETRACTION_H
@@ -23,6 +23,8 @@ static inline bool mk_may_be_retraction(const struct mk_stanza *s)
 }
 
 const char *mk_retraction_key(struct mk_arena *a, struct mk_str owner, const struct mk_elem *retraction);
+/* In a room, Converse names its message by its own id instead of the room's. NULL for other retractions. */
+const char *mk_retraction_second_key(struct mk_arena *a, struct mk_str owner, const struct mk_elem *retraction);
 
 enum { MK_KEY_ID, MK_KEY_CORRECTED, MK_KEY_ORIGIN, MK_KEY_STANZA, MK_KEY_MODERATED, MK_KEYS };
 /* Those that it lacks are NULL. */

@@ -236,6 +236,8 @@ static int remove_copies(struct mk_inst *, struct mk_store *st, const struct mk_
 	if (d->retraction != NULL && mk_deletion_is_of_room(d)) {
 		s.after = mk_uid_at(mk_uid_wall_ms(mk_retraction_target_uid(d->retraction)) - EARLY_MS);
 		s.author = d->retraction->author;
+		if (s.author.n != 0 && mk_retraction_target_uid(d->retraction) == 0)
+			s.author_id = mk_retraction_target(d->retraction->message, NULL);
 		mk_deletion_each_service(d, "archive", find_original, &s);
 	}
 	mk_deletion_each_service(d, MK_EVENTS_TO, remove_for_system, &s);

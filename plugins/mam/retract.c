@@ -3,7 +3,8 @@
  *
  * In jobs. A client names the message by its id; clients of before version 0.4 name its
  * origin-id, inside a fastening (XEP-0422), and those made for MongooseIM its id in the
- * archive. The tombstone is in the namespace that the retraction used.
+ * archive. In a room it names the room's id, but Converse the sender's. The tombstone is in the namespace
+ * that the retraction used.
  *
  * A retraction or correction that storage can't carry out is appended to a table of its own, like a
  * message, and carried out from there later.
@@ -30,6 +31,7 @@ struct retraction {
 	bool is_in;                    /* the owner has sent it                 */
 	struct wish wish;
 	const struct mk_elem *message; /* the retracting one, if it is known    */
+	bool names_own_id;             /* a room has no such place              */
 };
 
 /* What s retracts, or xmlns NULL. */
@@ -88,7 +90,7 @@ bool is_same_author(struct owner o, const struct entry *e, const struct mk_elem 
 static bool names_place(const struct retraction *t)
 {
 	return strcmp(t->wish.xmlns, NS_RETRACT_ESL) == 0 ||
-	       (strcmp(t->wish.xmlns, NS_RETRACT) == 0 && owner_is_room(t->owner));
+	       (strcmp(t->wish.xmlns, NS_RETRACT) == 0 && owner_is_room(t->owner) && !t->names_own_id);
 }
 
 /* A room's message in an account's archive: only its author and the room can name it. */
@@ -113,9 +115,10 @@ static struct mk_elem *find_in(const struct retraction *t, const struct entry *e
 	if (e->flags & BOX_GROUPCHAT)
 		return is_named_in_room(t, e, message) ? message : NULL;
 	/* In a room, subjects and retractions stay. */
-	if (by_place && strcmp(w->xmlns, NS_RETRACT) == 0 && (mk_retraction_target(message, NULL) != NULL ||
-	    (mk_elem_child(message, "subject", NULL) != NULL &&
-		mk_elem_child(message, "body", NULL) == NULL)))
+	if (owner_is_room(t->owner) && strcmp(w->xmlns, NS_RETRACT) == 0 &&
+	    (mk_retraction_target(message, NULL) != NULL ||
+	     (mk_elem_child(message, "subject", NULL) != NULL &&
+	      mk_elem_child(message, "body", NULL) == NULL)))
 		return NULL;
 	if (strcmp(w->xmlns, NS_RETRACT) == 0 && mk_streq(corrected_id(message), w->id))
 		return message;
@@ -172,6 +175,7 @@ struct applying {
 	struct mk_store *st;
 	const struct retraction *t;
 	enum mk_store_status status;
+	bool is_found;
 };
 
 static bool apply_to(void *arg, const struct entry *e)
@@ -183,6 +187,7 @@ static bool apply_to(void *arg, const struct entry *e)
 
 	if (was == NULL)
 		return true;
+	x->is_found = true;
 	if (is_tombstone(was)) {
 		/* By the other side's job; ours knows our words. That side may have purged
 		 * the versions before a correction. */
@@ -195,29 +200,41 @@ static bool apply_to(void *arg, const struct entry *e)
 	return false;
 }
 
-/* Puts the tombstone in the place of the message, if the archive has that. Without a wish, t has a
- * correction, and the search forgets the version before it. */
-static enum mk_store_status apply(struct mk_inst *i, struct mk_store *st, const struct retraction *t)
+static enum mk_store_status search(struct applying *x)
 {
+	const struct retraction *t = x->t;
 	struct box_range r = { .after = INT64_MIN, .before = t->uid, .with = t->with, .limit = ROWS,
 		.backward = true, .needs_texts = true };
-	struct applying x = { i, st, t, MK_STORE_OK };
 	int64_t id;
 
-	if (t->wish.id == NULL)
-		return versions_correct(st, t->owner, &(struct entry){ .id = t->uid, .with = t->with,
-			.flags = t->is_in ? BOX_OUT : 0 }, t->message);
 	if (names_place(t)) {
-		enum mk_store_status s = id_find(st, t->owner, t->wish.id, &id);
+		enum mk_store_status s = id_find(x->st, t->owner, t->wish.id, &id);
 
 		if (s != MK_STORE_OK || id <= 0 || id == INT64_MAX || id == t->uid)
 			return s;
 		r.after = id - 1;
 		r.before = id + 1;
 	}
-	enum mk_store_status s = box_each(st, t->owner, &r, apply_to, &x);
+	enum mk_store_status s = box_each(x->st, t->owner, &r, apply_to, x);
 
-	return s != MK_STORE_OK ? s : x.status;
+	return s != MK_STORE_OK ? s : x->status;
+}
+
+/* Puts the tombstone in the place of the message, if the archive has that. Without a wish, t has a
+ * correction, and the search forgets the version before it. */
+static enum mk_store_status apply(struct mk_inst *i, struct mk_store *st, const struct retraction *t)
+{
+	struct retraction wanted = *t;
+	struct applying x = { i, st, &wanted, MK_STORE_OK, false };
+
+	if (t->wish.id == NULL)
+		return versions_correct(st, t->owner, &(struct entry){ .id = t->uid, .with = t->with,
+			.flags = t->is_in ? BOX_OUT : 0 }, t->message);
+	const enum mk_store_status s = search(&x);
+
+	wanted.names_own_id = s <= MK_STORE_NOTFOUND && !x.is_found && owner_is_room(t->owner) &&
+		t->with.n != 0 && strcmp(t->wish.xmlns, NS_RETRACT) == 0;
+	return wanted.names_own_id ? search(&x) : s;
 }
 
 static bool is_final(enum mk_store_status s)
@@ -436,9 +453,8 @@ void retract_in_room(struct mk_inst *i, const struct mk_jid *room, const struct 
 {
 	const struct wish w = wish_of(sent);
 
-	/* A MUC room carries out the current form by itself. */
 	if (w.xmlns != NULL && author.n != 0 &&
-	    (strcmp(w.xmlns, NS_RETRACT) != 0 || mk_claim_writes_to_accounts(room)))
+	    mk_retraction_is_enabled(&(struct mk_retraction){ .owner = room, .message = mk_stanza_elem(sent) }))
 		start_in_room(i, room, sent, author, w);
 }
 

@@ -45,8 +45,7 @@ void svc_append_sent(struct mk_inst *i, const struct mk_ev_stanza *ev, const str
 		if (c->search)
 			correct_in_room(i, owner, sent, with);
 	}
-	if (c->retraction)
-		retract_in_room(i, owner, sent, with);
+	retract_in_room(i, owner, sent, with);
 }
 
 bool svc_append_again(struct mk_inst *i, const struct mk_ev_stanza *ev, struct mk_archive_entry *out)

@@ -114,13 +114,6 @@ static bool is_retractable(const struct mk_elem *message)
 	        mk_elem_child(message, "body", NULL) != NULL);
 }
 
-static const char *author_of(const struct mk_elem *message)
-{
-	const struct mk_elem *e = mk_elem_child(message, "occupant-id", NS_OCCUPANT);
-
-	return e != NULL ? mk_elem_attr(e, "id") : NULL;
-}
-
 /* Only an archive needs a tombstone in storage. */
 static void note(const struct room *r, const struct mk_retraction *retraction)
 {
@@ -319,86 +312,17 @@ enum mk_verdict moderate_iq(struct mk_inst *i, struct room *r, struct mk_iq_req 
 
 /* ---- by its author (XEP-0424) ----------------------------------------------------------------------- */
 
-struct retracting {
-	struct mk_retraction r;        /* borrows from the others               */
-	struct mk_jid *room, *account; /* refs; account: the author's own address */
-	struct mk_arena *arena;
-	bool is_done;
-};
-
-/* An imported message has another server's occupant id, or none. */
-static bool is_author(const struct mk_retraction *r, const struct mk_archive_entry *entry)
-{
-	return mk_str_eq(entry->with, r->author) ||
-		(author_of(r->message) != NULL && mk_streq(author_of(entry->message), author_of(r->message)));
-}
-
-/* Job. */
-static int carry_out(struct mk_inst *i, struct mk_store *st, const struct mk_retraction *r)
-{
-	const char *named = mk_retraction_target(r->message, NULL);
-	struct mk_inst *archive;
-	const struct mk_archive_svc *svc = service(i, &archive);
-	struct mk_arena *a = mk_store_arena(st);
-	struct mk_archive_entry entry;
-	struct mk_elem *retracted;
-	int64_t id = parse_id(named);
-	int err = svc != NULL ? find_entry(archive, svc, st, r->owner, named, &id, &entry) : -MK_EAGAIN;
-
-	if (err < 0 || entry.message == NULL || !is_retractable(entry.message) || !is_author(r, &entry))
-		return err;
-	retracted = retracted_new(a, mk_wall_ms());
-	mk_elem_set(retracted, "id", mk_elem_attr(r->message, "id"));
-	return svc->replace(archive, st, r->owner, id, tombstone(a, entry.message, retracted));
-}
-
-/* Job, by itself: who reads the archive a moment before it is done is not wronged. */
-static void retract_archived(struct mk_inst *i, struct mk_store *st, void *data)
-{
-	struct retracting *t = data;
-	int err = carry_out(i, st, &t->r);
-
-	t->is_done = err >= 0 || err == -MK_ENOENT;
-}
-
-static void retracted_in_archive(struct mk_inst *i, void *data)
-{
-	struct retracting *t = data;
-
-	(void)i;
-	if (!t->is_done)
-		mk_retraction_postpone(NULL, &t->r, MK_IN_ARCHIVE);
-	mk_jid_unref(&t->room);
-	mk_jid_unref(&t->account);
-	mk_arena_free(&t->arena);
-	mk_free(t);
-}
-
 void message_retract(struct room *r, const struct occupant *o, const struct mk_stanza *s, bool is_archived)
 {
-	const char *xmlns;
-	struct retracting *t;
-
-	if (mk_retraction_target(mk_stanza_elem(s), &xmlns) == NULL)
+	if (mk_retraction_target(mk_stanza_elem(s), NULL) == NULL)
 		return;
 	history_retract(r, s);
 	const struct mk_retraction said = { .owner = r->jid, .message = mk_stanza_elem(s),
 		.uid = mk_stanza_uid(s), .author = mk_jid_bare(o->seats->jid) };
 	note(r, &said);
-	if (!room_has_archive(r) || !archive_is_offered(r->inst))
-		return;
-	/* The archive carries out the older forms when it gets them. */
-	if (!mk_streq(xmlns, NS_RETRACT)) {
-		if (!is_archived)
-			mk_retraction_postpone(NULL, &said, MK_IN_ARCHIVE);
-		return;
-	}
-	t = mk_alloc(sizeof *t);
-	*t = (struct retracting){ .room = mk_jid_ref(r->jid), .account = mk_jid_ref(o->seats->jid),
-		.arena = mk_arena_new() };
-	t->r = (struct mk_retraction){ .owner = t->room, .message = mk_elem_copy(t->arena, said.message),
-		.uid = said.uid, .author = mk_jid_bare(t->account) };
-	mk_job(r->inst, retract_archived, retracted_in_archive, t);
+	/* The archive carries it out when it gets it. */
+	if (!is_archived && room_has_archive(r) && archive_is_offered(r->inst))
+		mk_retraction_postpone(NULL, &said, MK_IN_ARCHIVE);
 }
 
 /* ---- what the archive has lost ---------------------------------------------------------------------- */

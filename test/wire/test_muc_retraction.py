@@ -113,6 +113,30 @@ def test_what_an_author_takes_back(room, rooms):
     assert child(kept[room.stanza_id(m)], "retract", RETRACT).get("id") == one
 
 
+@pytest.mark.parametrize("is_logged", [1, 0], ids=["logged", "no longer logged"])
+@pytest.mark.parametrize("id_", ["7", "0b0e6c5e-converse"])
+def test_an_author_names_her_message_by_her_own_id(room, rooms, id_, is_logged):
+    """As Converse does. It covers her newest message with that id, and its edits."""
+    x, y = rooms.people("x", "y")
+    room.enter(x, y)
+    edit = "<replace xmlns='urn:xmpp:message-correct:0' id='%s'/>" % id_
+    for c, own, body, more in ((x, id_, "older", ""), (x, id_, "spam", ""), (x, "e", "spam!", edit),
+                               (y, id_, "other", ""), (x, "l", "later", "")):
+        c.send("<message to='%s' type='groupchat' id='%s'><body>%s</body>%s</message>" % (
+            room.jid, own, body, more))
+        room.settled(c)
+    rooms.server.ctl("muc", "config", room.jid, "enablelogging=%d" % is_logged)
+    retract(room, rooms.owner, id_)
+    room.settled(rooms.owner)
+    assert bodies(room.archive(x).values())[:5] == ["older", "spam", "spam!", "other", "later"]
+    retract(room, x, id_)
+    assert child(y.until(lambda e: child(e, "retract") is not None and nick(e) == "x"),
+                 "retract").get("id") == id_
+    room.settled(x)
+    for shown in room.archive(x).values(), room.join(rooms.person("z")).history:
+        assert [b for b in bodies(shown) if b != "took back"] == ["older", "other", "later"]
+
+
 def test_history_after_a_restart(room, rooms, connect):
     """Nobody gets to see it who comes when the room was read again."""
     one = room.said(rooms.owner, "spam")
