@@ -8,19 +8,61 @@
 
 #include <meerkat/carry.h>
 #include <meerkat/full.h>
+#include <meerkat/svc/upload.h>
 
 #include "../lib/command-results/command_results.h"
+#include "../lib/first-giver/first_giver.h"
 
 enum { DAYS_PEER = 2 };
 
 struct sweep {
 	struct mk_store *st;
 	struct mk_sent_deletion sent;
+	const struct mk_jid *sender;
 	struct mk_jid *owner;     /* of the last row that named him */
 	struct room_purges rooms; /* whose members' copies are still to be searched */
 	struct mk_inst *archive;  /* that of those rooms */
 	uint64_t removed, archives, unreached;
 };
+
+struct files {
+	const struct sweep *sweep;
+	struct owner owner;
+	struct mk_inst *upload;
+	const struct mk_upload_svc *svc;
+	int result;
+};
+
+static bool delete_files_of(void *files, const struct entry *e)
+{
+	struct files *f = files;
+	const struct sweep *s = f->sweep;
+	struct mk_arena *a = mk_store_arena(s->st);
+	const struct mk_elem *message = e->flags & BOX_OUT ? NULL : entry_message(a, f->owner, e);
+
+	/* With `domain`, his messages in other domains stay, and may have the same file. */
+	if (message != NULL)
+		f->result = f->svc->message_deleted(f->upload, s->st, s->sender,
+			s->sent.domain.n != 0 ? owner_address(a, f->owner) : MK_STR_NONE, message);
+	return f->result == 0;
+}
+
+/* Before the messages, because only they name the files. */
+static int delete_files(const struct sweep *s, struct owner o)
+{
+	const struct box_range r = { .after = INT64_MIN,
+		.before = s->sent.deletion.until + 1,
+		.with = s->sent.deletion.peer,
+		.needs_texts = true };
+	struct files f = { .sweep = s, .owner = o };
+
+	f.svc = service_at(mk_jid_domain(s->sender), "upload", &f.upload);
+	if (s->sent.deletion.is_dry_run || f.svc == NULL || f.svc->message_deleted == NULL)
+		return 0;
+	const int err = mk_store_failure(box_each(s->st, o, &r, delete_files_of, &f));
+
+	return err < 0 ? err : f.result;
+}
 
 static int finish_rooms(struct sweep *s)
 {
@@ -45,6 +87,8 @@ static int purge_room(struct sweep *s, struct owner o)
 	if (archive != s->archive || s->rooms.n == ROOM_PURGES_MAX)
 		r = finish_rooms(s);
 	s->archive = archive;
+	if (r == 0)
+		r = delete_files(s, o);
 	if (r == 0 && (r = room_purge_archive(archive, s->st, &d, &s->removed)) == 0 && !d.is_dry_run)
 		room_purges_add(&s->rooms, &d);
 	return r;
@@ -52,12 +96,13 @@ static int purge_room(struct sweep *s, struct owner o)
 
 static int purge_account(struct sweep *s, struct owner o)
 {
-	/* A replay, or a session that ends, must not make his messages wait again. */
-	const int r = s->sent.deletion.is_dry_run ? 0
-						  : mk_tombstone_purge_offline_until(s->st, s->owner,
-							    s->sent.deletion.peer, s->sent.deletion.until);
+	const struct mk_deletion *d = &s->sent.deletion;
+	int r = delete_files(s, o);
 
-	return r < 0 ? r : mk_store_failure(purge_box(s->st, o, &s->sent.deletion, &s->removed));
+	/* A replay, or a session that ends, must not make his messages wait again. */
+	if (r == 0 && !d->is_dry_run)
+		r = mk_tombstone_purge_offline_until(s->st, s->owner, d->peer, d->until);
+	return r < 0 ? r : mk_store_failure(purge_box(s->st, o, d, &s->removed));
 }
 
 /* An archive has a row for each day with him. */
@@ -99,7 +144,7 @@ static int sweep_archives(struct sweep *s)
 static int run_purge_sender(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 {
 	const struct mk_jid *sender = mk_cmd_arg_jid(c, "sender");
-	struct sweep s = { .st = st };
+	struct sweep s = { .st = st, .sender = sender };
 	uint64_t copies = 0;
 
 	if (mk_jid_local(sender).n == 0 || !mk_jid_is_bare(sender) || mk_claim_writes_to_accounts(sender))
@@ -130,7 +175,7 @@ static int run_purge_sender(struct mk_inst *i, struct mk_cmd *c, struct mk_store
 		mk_cmd_warn(c, "%llu rooms were not reached, because their domain or plugin is off",
 			(unsigned long long)s.unreached);
 	mk_cmd_warn(c,
-		"not reached: what apps have fetched, other servers, %suploaded files, and events that wait",
+		"not reached: what apps have fetched, other servers, %sfiles of encrypted messages, and events that wait",
 		s.sent.domain.n != 0 ? "other domains, " : "");
 	if (((const struct mam_conf *)mk_inst_conf(i))->groupchat)
 		mk_cmd_warn(c, "with 'groupchat: yes', members' own archives keep what he has said in rooms");

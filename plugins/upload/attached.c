@@ -172,15 +172,19 @@ static int may_have_other_use(struct mk_inst *i, struct mk_store *st, const stru
 	return r == -MK_ENOENT ? upload_has_met_older_node(i, st, f->id) : r < 0 ? r : 1;
 }
 
+/* message is UPLOAD_KEPT if it has no id, and UPLOAD_UNATTACHED if other uses do not count. */
 static int delete_if_only_there(struct mk_inst *i, struct mk_store *st, const struct mk_jid *author,
 	int64_t message, const char *url)
 {
 	struct upload_file f;
 	int r = upload_find_by_url(st, url, &f);
 
-	if (r < 0 || f.message == UPLOAD_KEPT || f.message != message || (!f.is_whole && f.object == NULL) ||
-		!mk_str_eqz(mk_jid_local(author), f.user) || !mk_str_eqz(mk_jid_domain(author), f.domain) ||
-		(r = may_have_other_use(i, st, &f)) != 0)
+	if (r < 0 || (!f.is_whole && f.object == NULL) || !mk_str_eqz(mk_jid_local(author), f.user) ||
+		!mk_str_eqz(mk_jid_domain(author), f.domain))
+		return r;
+	if (message != UPLOAD_UNATTACHED &&
+		(f.message == UPLOAD_KEPT || f.message != message ||
+			(r = may_have_other_use(i, st, &f)) != 0))
 		return r;
 	r = upload_remove(i, st, f.domain, f.id, false);
 	return r < 0 ? r : upload_note_deleted(st, author, f.id, f.size);
@@ -193,7 +197,7 @@ int upload_message_deleted(struct mk_inst *i, struct mk_store *st, const struct 
 		return 0;
 	struct mk_json *form = mk_chat_json(message, mk_jid_bare(author), 0);
 	const struct mk_json *files = mk_json_get(form, "files");
-	const int64_t hash = hash_of(mk_store_arena(st), chat, message);
+	const int64_t hash = chat.n != 0 ? hash_of(mk_store_arena(st), chat, message) : UPLOAD_UNATTACHED;
 	int result = 0;
 
 	for (size_t k = 0; k < mk_json_count(files) && k < FILES_MAX; k++) {

@@ -64,6 +64,29 @@ def test_the_files_of_all_versions_go(t: Talk) -> None:
     assert len(t.alice.ok("GET", "/files")["items"]) == 1
 
 
+def test_the_purge_of_a_sender_takes_his_attached_files(t: Talk, connect: Any) -> None:
+    with connect(t.bob.account, server=t.s) as client:
+        foreign = str(upload(t.s, client, b"photo"))
+    files = [t.upload(), t.upload(), t.upload(), t.upload(), foreign]
+    once, twice, answered = files[:3]
+    t.send(t.alice, once, twice, foreign)
+    t.send(t.alice, twice)
+    t.send(t.bob, answered)
+    for options, statuses in ((["--dry-run"], [200] * 5), (["--domain", mk.server.OTHER], [200] * 5),
+                              ([], [404, 404, 200, 200, 200])):
+        t.s.ctl("mam", "purge-sender", t.alice.jid, *options)
+        assert t.statuses(*files) == statuses
+
+
+def test_a_purge_in_one_domain_leaves_a_file_that_another_message_has(t: Talk) -> None:
+    once, twice = files = [t.upload(), t.upload()]
+    t.send(t.alice, once, twice)
+    abroad = App(t.s, t.s.account(domain=mk.server.OTHER))
+    t.alice.ok("POST", "/chats/%s/messages" % abroad.jid, t.body(twice))
+    t.s.ctl("mam", "purge-sender", t.alice.jid, "--domain", t.s.domain)
+    assert t.statuses(*files) == [404, 200]
+
+
 def test_a_file_of_two_messages_and_a_profile_picture_stay(t: Talk) -> None:
     twice, elsewhere, picture, once = files = [t.upload(), t.upload(), t.upload(PROFILE), t.upload()]
     t.send(t.alice, twice)
