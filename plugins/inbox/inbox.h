@@ -193,6 +193,7 @@ struct doubts {
 	struct mk_str retraction;      /* the latest <message/> of that kind, or none */
 	int64_t retraction_id;
 	const struct marker *refusals; /* of her messages, which the archive does not have yet */
+	bool is_edit_refused;          /* one of them has corrected the last message */
 };
 /* In jobs: corrects e by the archive, if that has the conversation. 0, 1 if the archive is not up to date
  * yet, or an error. */

@@ -207,12 +207,12 @@ static void correct_entry(struct search *x, const struct mk_archive_entry *entry
 {
 	struct entry last = x->message;
 
-	if (kind_in(x, entry) == ENTRY_CORRECTION &&
+	if (kind_in(x, entry) == ENTRY_CORRECTION && !is_refused(x, entry) &&
 		correct_last(mk_store_arena(x->st), &last, text_of(x, entry), entry->id))
 		keep(x, &x->message, last);
 }
 
-/* In place of a last entry of this kind, which is no message. */
+/* In place of a last entry of this kind, which is no message, or has a refused edit. */
 static int find_last(struct search *x, enum entry_kind kind)
 {
 	x->visit = note_refusal;
@@ -221,10 +221,11 @@ static int find_last(struct search *x, enum entry_kind kind)
 
 	x->visit = find_entry;
 	x->message = x->notice = (struct entry){ 0 };
-	r = r < 0 ? r : walk(x, 0, x->e->id, false);
+	r = r < 0 ? r : walk(x, 0, x->e->id + x->doubts->is_edit_refused, false);
 	const struct entry *found = x->message.id != 0 ? &x->message : &x->notice;
 
-	if (r < 0 || found->id == 0 || (found == &x->notice && kind == ENTRY_NOTICE))
+	if (r < 0 || found->id == 0 || (found == &x->notice && kind == ENTRY_NOTICE) ||
+		(x->doubts->is_edit_refused && found->id != x->e->id))
 		return r < 0 ? r : 0;
 	/* She may have deleted her history, which a room's archive outlasts. */
 	if ((r = mk_tombstone_is_purged(x->st, x->account, mk_jid_bare(x->with), found->id)) != 0)
@@ -233,8 +234,9 @@ static int find_last(struct search *x, enum entry_kind kind)
 	x->highest = found->id;
 	if (found == &x->message && (r = walk(x, found->id, 0, true)) < 0)
 		return r;
+	if (found->id != x->e->id)
+		x->e->usec = 0;
 	x->e->id = found->id;
-	x->e->usec = 0;
 	x->e->message = mk_str_copy(mk_store_arena(x->st), found->message);
 	return 0;
 }
@@ -257,7 +259,7 @@ static int search(struct search *x, enum entry_kind kind)
 
 	if (r == 0 && x->highest < id && x->is_room && mk_uid_wall_ms(id) > mk_wall_ms() - UNWRITTEN_MS)
 		return 1;
-	return r == 0 && kind < ENTRY_CORRECTION ? find_last(x, kind) : r;
+	return r == 0 && (kind < ENTRY_CORRECTION || x->doubts->is_edit_refused) ? find_last(x, kind) : r;
 }
 
 int recount(struct mk_store *st, const struct mk_jid *account, struct entry *e, const struct doubts *doubts)
@@ -270,7 +272,8 @@ int recount(struct mk_store *st, const struct mk_jid *account, struct entry *e, 
 		return 0;
 	const enum entry_kind kind = kind_of(last, account);
 
-	if ((kind >= ENTRY_CORRECTION && e->unread == 0) || mk_jid_parse(e->with, &with) < 0)
+	if ((kind >= ENTRY_CORRECTION && e->unread == 0 && !doubts->is_edit_refused) ||
+		mk_jid_parse(e->with, &with) < 0)
 		return 0;
 	if (doubts->retraction.n != 0 &&
 		mk_elem_read(mk_store_arena(st), doubts->retraction, &retraction) == 0)

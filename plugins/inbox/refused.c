@@ -124,15 +124,16 @@ static int move_back(struct mk_store *st, const struct mk_jid *account, struct e
 
 int refusal_apply(struct mk_store *st, const struct mk_jid *account, struct entry *e, const char *refused)
 {
-	const struct doubts doubts = { .refusals = &(struct marker){ refused, INT64_MAX, NULL } };
+	struct doubts doubts = { .refusals = &(struct marker){ refused, INT64_MAX, NULL } };
 	const int r = move_back(st, account, e, refused);
 	struct mk_elem *last;
 
 	if (r < 0 || mk_elem_read(mk_store_arena(st), e->message, &last) < 0 ||
-		!mk_streq(mk_elem_attr(last, "id"), refused) ||
-		!mk_str_eq(author_of(last), mk_jid_bare(account)))
+		!is_marked(last, refused) || !mk_str_eq(author_of(last), mk_jid_bare(account)))
 		return r;
-	return entry_drop_last(st, account, e, &doubts);
+	doubts.is_edit_refused = !mk_streq(mk_elem_attr(last, "id"), refused);
+	return doubts.is_edit_refused ? recount(st, account, e, &doubts)
+				      : entry_drop_last(st, account, e, &doubts);
 }
 
 int refusal_note(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,

@@ -169,6 +169,22 @@ def test_a_refused_message_is_not_the_last_until_it_passes(s):
     assert (shown(alice, bob), list(alice.chats())) == ((0, "passes"), [bob.jid, carol.jid])
 
 
+def test_a_refused_edit_does_not_change_the_last(s):
+    alice, bob = App(s), App(s)
+    say(alice, bob, "earlier")
+    at = "/chats/%s/messages/%s" % (bob.jid, say(alice, bob, "first"))
+    for text in "first", "edited":
+        bob.ok("PUT", "/blocks/" + alice.jid)
+        for _ in range(2):
+            alice("PUT", at, {"text": "refused"})
+        assert shown(alice, bob) == (0, text)
+        bob.ok("DELETE", "/blocks/" + alice.jid)
+        delete(alice, bob, say(alice, bob, "deleted"))
+        assert shown(alice, bob) == (0, text)
+        alice.ok("PUT", at, {"text": "edited"})
+        assert shown(alice, bob) == (0, "edited")
+
+
 @pytest.mark.parametrize("by_backend", [False, True])
 def test_deleting_her_history_takes_a_chat_from_her_list(site, by_backend):
     s = site(mam={"user_deletion": not by_backend})
