@@ -9,6 +9,7 @@
 #include <meerkat/retention.h>
 #include <meerkat/delivery.h>
 
+#include "../lib/first-giver/room_readers.h"
 #include "markers.h"
 
 #include <meerkat/cluster.h>
@@ -272,6 +273,26 @@ static struct side peer_side(const struct query *q, const struct mk_jid *me)
 	return (struct side){ mk_jid_domain(q->peer), mk_jid_bare(me), q->thread, mk_jid_bare(q->peer) };
 }
 
+static bool is_of_another(const struct mk_elem *marker, void *me)
+{
+	return !mk_str_eqz(mk_jid_bare(me), mk_elem_attr(marker, "from"));
+}
+
+/* A marker has its author's real address. A room of another region can't be asked about that. */
+static int keep_anonymity(struct mk_store *st, const struct query *q, const struct mk_jid *me,
+	struct mk_elem *answer)
+{
+	bool hides = true;
+
+	if (!q->is_room || !q->sees_others || mk_claim_writes_to_accounts(q->peer))
+		return 0;
+	const int r = q->is_remote ? 0 : room_may_read(st, q->peer, me, &hides);
+
+	if (r != 1 || hides)
+		mk_elem_remove_if(answer, is_of_another, (void *)(uintptr_t)me);
+	return r == -MK_ENOENT ? 0 : r;
+}
+
 static int job(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 {
 	struct query *q = *mk_iq_data(r);
@@ -294,7 +315,7 @@ static int job(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 	} else if (s == MK_STORE_OK && (q->is_room || q->sees_others)) {
 		s = side_write(st, &theirs, q->since, answer);
 	}
-	if (s != MK_STORE_OK || drop_blocked(i, st, me, answer) < 0)
+	if (s != MK_STORE_OK || keep_anonymity(st, q, me, answer) < 0 || drop_blocked(i, st, me, answer) < 0)
 		return -MK_EIO;
 	mk_iq_result(r, answer);
 	return 0;

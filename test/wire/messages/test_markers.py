@@ -151,7 +151,17 @@ def test_rooms(alice, bob, new, house):
         c.disco(room)          # behind the marker
     mine, theirs = (bare(alice), "displayed", "m1"), (bare(bob), "displayed", "m2")
     assert markers(alice, room)[0] == ([mine] if house.is_private else sorted([mine, theirs]))
+    assert markers(bob, room)[0] == [theirs], "the room hides addresses from him"
     house.ctl("muc", "config", room, "membersonly=1")
     assert markers(carol, room)[0] == []
     house.ctl("muc", "destroy", room)
     assert markers(alice, room)[0] == []
+
+
+def test_a_room_that_shows_addresses_shows_markers_to_all(alice, bob, house):
+    room = "r%s@conference.%s" % (bare(alice).split("@")[0], house.domain)
+    house.ctl("muc", "create", room, bare(alice), "whois=anyone")
+    enter(alice, room, "alice")
+    mark(alice, room, "m1", type_="groupchat")
+    alice.disco(room)
+    assert markers(bob, room)[0] == ([] if house.is_private else [(bare(alice), "displayed", "m1")])
