@@ -201,7 +201,7 @@ int mk_tombstones_apply(struct mk_store *st, const struct mk_jid *owner, struct 
 {
 	const struct mk_str bare = mk_jid_bare(owner), domain = mk_owner_domain(owner);
 	struct mk_tombstones t = { 0 };
-	int64_t since = INT64_MAX, erased, purged;
+	int64_t since = INT64_MAX, erased;
 	int r;
 
 	for (uint32_t k = 0; k < n; k++)
@@ -211,8 +211,11 @@ int mk_tombstones_apply(struct mk_store *st, const struct mk_jid *owner, struct 
 	if (since <= t.expired)
 		r = -MK_EAGAIN;
 	erased = mk_tombstones_erased(&t, bare, domain);
-	purged = mk_tombstones_purged_offline(&t, bare, MK_STR_NONE);
 	for (uint32_t k = 0; r == 0 && k < n; k++) {
+		const struct mk_str peer = messages[k]->from != NULL ? mk_jid_bare(messages[k]->from)
+			: MK_STR_NONE;
+		const int64_t purged = mk_tombstones_purged_offline(&t, bare, peer);
+
 		if (mk_stanza_since(messages[k]) <= (erased > purged ? erased : purged))
 			mk_stanza_unref(&messages[k]);
 		else

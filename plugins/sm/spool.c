@@ -7,6 +7,7 @@
 #include <meerkat/auth.h>
 #include <meerkat/cursor.h>
 #include <meerkat/delivery.h>
+#include <meerkat/relay.h>
 
 #define NONCE 12
 #define TAG   16
@@ -117,6 +118,8 @@ static bool read_row(const struct mk_value *v, const struct spool *sp, struct sp
 	if (entry->uid != 0) {
 		mk_stanza_set_uid(entry->stanza, entry->uid);
 		mk_stanza_set_stored(entry->stanza, true);
+		/* A purge covers only what is older than itself. */
+		mk_stanza_set_time(entry->stanza, mk_uid_wall_ms(v[S_ID].as.i));
 	}
 	return mk_stanza_to(entry->stanza) != NULL;
 }

@@ -161,6 +161,24 @@ def test_the_stored_queue_keeps_no_retracted_text(make_server, sm, phone, connec
     assert bodies(until_end(resume(sm, c), romeo)) == ["undo"]
 
 
+@pytest.mark.parametrize("command, left", [
+    ("mam purge-sender {spammer}", ["wanted", "later"]),
+    ("mam purge {user} 0 --with {spammer}", ["wanted", "later"]),
+    ("mam purge {user} 0", ["later"]),
+    ("mam purge-sender {spammer} --dry-run", ["pills", "wanted", "later"])])
+def test_a_sleeping_phone_gets_nothing_that_was_purged(make_server, sm, phone, connect, command, left):
+    s = make_server(settings(mam={}))
+    c, spammer, romeo = phone(s), connect(s.account(), server=s), connect(s.account(), server=s)
+    sleep(c)
+    for sender, body in (spammer, "pills"), (romeo, "wanted"):
+        sender.message(c.bare, body)
+        sender.settle(c.bare)
+    s.ctl(*command.format(user=c.bare, spammer=spammer.bare).split())
+    spammer.message(c.bare, "later")
+    spammer.settle(c.bare)
+    assert bodies(until_end(resume(sm, c), romeo)) == left
+
+
 def test_a_long_queue_goes_to_storage_at_once(s, sm, phone, romeo):
     """More than max_unacked, and more than one page of rows; resumed by SASL 2."""
     c = phone(s)
