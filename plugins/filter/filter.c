@@ -182,8 +182,8 @@ static enum mk_verdict on_response(struct mk_inst *i, struct mk_ev_stanza *ev,
 	mk_metric_add(i, ASKED, 1);
 	if (may < 0)
 		return undecided(i, ev, res);
-	if (text != NULL && !plain_replace_text(ev, text) && mk_breaker_may_log(s->log_limit))
-		mk_log(i, MK_WARN, "the text of an encrypted message is not replaced", "url=%s", c->url);
+	if (text != NULL)
+		plain_replace_text(ev, text);
 	if (may > 0)
 		return MK_NEXT;
 	mk_metric_add(i, BLOCKED, 1);

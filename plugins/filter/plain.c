@@ -123,12 +123,9 @@ static bool is_of_text(const struct mk_elem *child, void *)
 			mk_elem_attr(child, "begin") != NULL);
 }
 
-bool plain_replace_text(struct mk_ev_stanza *ev, const char *text)
+void plain_replace_text(struct mk_ev_stanza *ev, const char *text)
 {
-	if (mk_message_contains(mk_stanza_elem(ev->stanza), MK_CONTENT_ENCRYPTED))
-		return false;
 	mk_ev_strip_if(ev, is_of_text, NULL);
 	if (*text != '\0')
 		mk_elem_text_add(mk_ev_add(ev, "body", NULL), mk_strz(text));
-	return true;
 }

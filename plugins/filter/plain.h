@@ -21,7 +21,7 @@ struct mk_str plain_question(struct mk_arena *a, const struct mk_elem *message, 
 	const struct mk_jid *from, const struct mk_jid *to, const struct relation *r);
 /* 1: it may pass; 0: it may not; -1: this is no decision. Sets *text_out, in a, if there is a new text. */
 int plain_decision(struct mk_arena *a, struct mk_str answer, const char **text_out);
-/* False, and nothing changes, if the message is encrypted. */
-bool plain_replace_text(struct mk_ev_stanza *ev, const char *text);
+/* Also of a message that claims to be encrypted, since apps show a body that they can read. */
+void plain_replace_text(struct mk_ev_stanza *ev, const char *text);
 
 #endif

@@ -92,12 +92,13 @@ def test_the_text_is_replaced_everywhere(s: Any, web_service: Any, online: Any) 
         assert "***" in stored and "555-X" not in stored
 
 
-def test_an_encrypted_message_keeps_its_text(s: Any, web_service: Any, online: Any) -> None:
+def test_a_mark_of_encryption_protects_no_readable_text(s: Any, web_service: Any, online: Any) -> None:
     alice, bob = online(s, 2)
-    web_service.answer(200, '{"action": "replace", "text": "forged"}')
-    send(alice, bob.bare, "<body>Encrypted</body>" + OMEMO)
-    assert text(bob.expect("message"), "body") == "Encrypted" and asked(web_service)["data"]["encrypted"]
-    s.wait_log("the text of an encrypted message is not replaced")
+    web_service.answer(200, '{"action": "replace", "text": "Call ***"}')
+    send(alice, bob.bare, "<body>Call 555</body>" + OMEMO)
+    got = bob.expect("message")
+    assert text(got, "body") == "Call ***" and asked(web_service)["data"]["encrypted"]
+    assert got.find("{*}encrypted") is not None
 
 
 @pytest.mark.parametrize("answer", ['{"action": "replace"}', '{"action": "ALLOW"}', "[]", "allow"])
