@@ -211,6 +211,9 @@ static int tell_all(struct mk_store *st, enum mk_removal_reason reason, const st
 				mk_log(i, MK_WARN,
 					"data of a removed account is left; remove the account again",
 					"user=%s reason=%s", mk_jid_full(user), mk_strerror(-r));
+			if (r < 0 && reason == MK_REMOVAL_DATA)
+				mk_log(i, MK_WARN, "data of a user is left; repeat the erasure",
+					"user=%s reason=%s", mk_jid_full(user), mk_strerror(-r));
 		}
 	return result;
 }

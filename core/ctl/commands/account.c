@@ -268,8 +268,8 @@ OWNER_COMMAND(account_unregister, "account unregister", "DELETE /accounts/{jid}"
 			: r == -MK_EPERM ? "its credential source does not permit the removal, so nothing "
 				"was erased. Delete the person there first, or use 'storage erase'"
 			: r == -MK_EIO ? "the account is removed, but some of its data is left, because "
-				"storage does not answer. Repeat this command; until then the name can't be "
-				"used"
+				"storage or a plugin has failed; the log tells which. Repeat this command; "
+				"until then the name can't be used"
 			: mk_strerror(-r));
 	return r;
 }

@@ -420,7 +420,8 @@ COMMAND_FOR(MK_CMD_FOR_DOMAIN, MK_CMD_HOME | MK_CMD_HOME_THEN_ALL, storage_erase
 			"may be this user's; repeat the command when they are written",
 			(unsigned long long)rows);
 	if (r < 0)
-		return mk_cmd_fail(c, r, "storage does not answer");
+		return mk_cmd_fail(c, r, "some data is left, because storage or a plugin has failed; the log "
+			"tells which. Repeat the command");
 	mk_cmd_int(c, "rows", (int64_t)rows);
 	return 0;
 }

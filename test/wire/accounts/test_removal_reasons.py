@@ -95,3 +95,11 @@ def test_a_plugin_that_offers_a_deleted_service_does_not_start(service):
         with pytest.raises(AssertionError, match="'%s'.* mk_removal_handle" % service):
             s.start()
         s.process = None
+
+
+@pytest.mark.parametrize("command", ["storage erase", "account unregister"])
+def test_a_plugin_that_fails_is_named(make_server, command):
+    s = make_server(config(fails=FAILS))
+    s.account("fails")
+    assert "storage or a plugin has failed" in s.ctl(*command.split(), FAILS, check=False).stderr
+    s.wait_log("(?=.*data of a .* is left).*removals")
