@@ -18,7 +18,9 @@
 #include "plugin/inst.h"
 #include "route/retractions.h"
 #include "route/route.h"
+#include "session/busy.h"
 #include "session/sender.h"
+#include "session/step.h"
 #include "xml/refusal.h"
 #include "xml/delay.h"
 #include "base/ban.h"
@@ -151,6 +153,8 @@ static void send_as(struct mk_inst *i, struct mk_stanza **sp, const struct mk_ji
 	} else {
 		if (s->kind == MK_MESSAGE && e->sessions == NULL)
 			mk_account_used(e->jid);
+		if (MK_UNLIKELY(mk_is_watched()))
+			mk_busy_sent_by(e->jid);
 		mk_event_init(&ev, MK_HOOK_stanza_in, sent_then, x);
 		ev.ev = (struct mk_ev_stanza){ .stanza = s, .session = ses, .entity = e, .from = x->from,
 			.to = s->to != NULL ? s->to : e->jid, .match = s->match };

@@ -87,6 +87,12 @@ static void count(const struct mk_jid *who, int64_t ns, int64_t stanzas)
 	p->sum.stanzas += stanzas;
 }
 
+void mk_busy_sent_by(const struct mk_jid *who)
+{
+	if (is_on())
+		count(who, 0, 1);
+}
+
 void mk_busy_end(void)
 {
 	if (--now.depth > 0 || now.who == NULL)

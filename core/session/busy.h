@@ -14,6 +14,8 @@ void mk_busy_begin(const struct mk_jid *who);
 void mk_busy_end(void);
 /* Counts a stanza from or to the address that is being measured. */
 void mk_busy_stanza(void);
+/* Counts one that is sent in the name of `who` without a client. */
+void mk_busy_sent_by(const struct mk_jid *who);
 /* A handler has ended. */
 void mk_busy_plugin(const struct mk_module *m, int64_t ns);
 

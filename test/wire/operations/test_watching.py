@@ -57,6 +57,23 @@ def test_top_names_who_is_busy(s, talk):
     assert "kind" in s.ctl("top", "--once").stdout
 
 
+def test_top_counts_the_messages_of_an_api_for_their_sender(s):
+    sender, recipients, over = s.account().jid, [s.account().jid for _ in range(4)], threading.Event()
+
+    def send_on():
+        while not over.is_set():
+            for to in recipients:
+                s.command("message write", **{"from": sender, "to": to, "text": "Hello"})
+    thread = threading.Thread(target=send_on)
+    thread.start()
+    try:
+        rows = s.ctl_json("top", "--by", "stanzas", "--count", "1")
+    finally:
+        over.set()
+        thread.join()
+    assert [r["name"] for r in rows if r["kind"] == "user" and r["stanzas"] > 0] == [sender]
+
+
 @pytest.mark.real_time("uses a terminal")
 def test_top_is_live_in_a_terminal(s, talk):
     room, _ = talk
