@@ -382,9 +382,23 @@ static void end_pass(struct mk_inst *i, struct upload_pass *pass)
 	if (pass->left != 0)
 		mk_log(i, MK_WARN, "no second node takes some uploaded files; their disks may be 80% full",
 			"files=%ju", (uintmax_t)pass->left);
+	upload_peers(i)->uncopied = pass->left;
+	upload_peers(i)->passed_at = mk_now_usec();
 	mk_free(pass->domain);
 	*pass = (struct upload_pass){ .debt = pass->debt,
 		.next = mk_now_usec() + (pass->left != 0 ? RETRY_USEC : PASS_USEC) };
+}
+
+/* An older result may be from before the job moved to another node. */
+void upload_check_copying(struct mk_inst *i, struct mk_check *c)
+{
+	const struct upload_peers *p = upload_peers(i);
+	const uint64_t uncopied = p->uncopied;
+
+	if (uncopied != 0 && mk_now_usec() < p->passed_at + 2 * RETRY_USEC)
+		mk_check_report(c, MK_CHECK_WARNING, "upload", mk_inst_type(i),
+			"remove no node yet, and make room: late copies fill no disk beyond 80%",
+			"no second node has taken %ju of the files at the last attempt", (uintmax_t)uncopied);
 }
 
 static void make_missing_copies(struct mk_inst *i, struct mk_store *st)

@@ -185,6 +185,7 @@ static void health(struct mk_inst *i, struct mk_check *c, struct mk_store *st)
 		return;
 	}
 	check_cleaning(i, c);
+	upload_check_copying(i, c);
 	if (conf->dir != NULL && access(conf->dir, F_OK) == 0)
 		mk_check_disk(c, conf->dir);
 	fault = upload_current_fault(i, st);

@@ -70,6 +70,8 @@ struct upload_peers {
 	_Atomic bool has_older, is_pass_due;
 	_Atomic int64_t older_noted_ms;
 	_Atomic mk_usec lost_at;       /* the last node; or the start           */
+	_Atomic uint64_t uncopied;     /* the files that this node's last pass has left with one copy */
+	_Atomic mk_usec passed_at;
 	struct upload_pass pass;
 };
 
@@ -302,6 +304,8 @@ int upload_has_met_older_node(struct mk_inst *i, struct mk_store *st, int64_t id
 /* ---- copies.c: each file on two nodes ---------------------------------------------------------- */
 
 int upload_copies_start(struct mk_inst *i);
+/* Needs no network, so unattended checks have it. */
+void upload_check_copying(struct mk_inst *i, struct mk_check *c);
 /* On a worker, for a file that is complete. done runs when a second node has it, or none takes it in time. */
 void upload_copy_new(struct mk_inst *i, const struct upload_slot *s,
 	void (*done)(struct mk_inst *i, void *data), void *data);

@@ -97,6 +97,8 @@ def test_a_node_with_an_empty_disk_is_no_copy() -> None:
         b.start()
         nodes.meet()
         assert "files with one copy: 1 of 1" in findings(a)
+        until(lambda: any("no second node has taken 1 of" in r["finding"] for s in nodes
+                          for r in s.command("check", local=True)["rows"]) or time.sleep(2), 60)
         assert "only copy" in a.ctl("cluster", "drain").stderr
 
 
