@@ -100,7 +100,8 @@ const char *mk_retraction_key(struct mk_arena *a, struct mk_str owner, const str
 	return key_of(a, kind, author_of(a, owner, retraction), id);
 }
 
-const char *mk_retraction_second_key(struct mk_arena *a, struct mk_str owner, const struct mk_elem *retraction)
+const char *mk_retraction_second_key(struct mk_arena *a, struct mk_str owner,
+	const struct mk_elem *retraction)
 {
 	const char *xmlns = NULL, *id = mk_retraction_target(retraction, &xmlns);
 

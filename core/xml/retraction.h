@@ -24,7 +24,8 @@ static inline bool mk_may_be_retraction(const struct mk_stanza *s)
 
 const char *mk_retraction_key(struct mk_arena *a, struct mk_str owner, const struct mk_elem *retraction);
 /* In a room, Converse names its message by its own id instead of the room's. NULL for other retractions. */
-const char *mk_retraction_second_key(struct mk_arena *a, struct mk_str owner, const struct mk_elem *retraction);
+const char *mk_retraction_second_key(struct mk_arena *a, struct mk_str owner,
+	const struct mk_elem *retraction);
 
 enum { MK_KEY_ID, MK_KEY_CORRECTED, MK_KEY_ORIGIN, MK_KEY_STANZA, MK_KEY_MODERATED, MK_KEYS };
 /* Those that it lacks are NULL. */

@@ -128,8 +128,8 @@ int refusal_apply(struct mk_store *st, const struct mk_jid *account, struct entr
 	const int r = move_back(st, account, e, refused);
 	struct mk_elem *last;
 
-	if (r < 0 || mk_elem_read(mk_store_arena(st), e->message, &last) < 0 ||
-		!is_marked(last, refused) || !mk_str_eq(author_of(last), mk_jid_bare(account)))
+	if (r < 0 || mk_elem_read(mk_store_arena(st), e->message, &last) < 0 || !is_marked(last, refused) ||
+		!mk_str_eq(author_of(last), mk_jid_bare(account)))
 		return r;
 	doubts.is_edit_refused = !mk_streq(mk_elem_attr(last, "id"), refused);
 	return doubts.is_edit_refused ? recount(st, account, e, &doubts)

@@ -453,8 +453,8 @@ void retract_in_room(struct mk_inst *i, const struct mk_jid *room, const struct 
 {
 	const struct wish w = wish_of(sent);
 
-	if (w.xmlns != NULL && author.n != 0 &&
-	    mk_retraction_is_enabled(&(struct mk_retraction){ .owner = room, .message = mk_stanza_elem(sent) }))
+	if (w.xmlns != NULL && author.n != 0 && mk_retraction_is_enabled(
+		&(struct mk_retraction){ .owner = room, .message = mk_stanza_elem(sent) }))
 		start_in_room(i, room, sent, author, w);
 }
 

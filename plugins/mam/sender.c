@@ -175,7 +175,8 @@ static int run_purge_sender(struct mk_inst *i, struct mk_cmd *c, struct mk_store
 		mk_cmd_warn(c, "%llu rooms were not reached, because their domain or plugin is off",
 			(unsigned long long)s.unreached);
 	mk_cmd_warn(c,
-		"not reached: what apps have fetched, other servers, %sfiles of encrypted messages, and events that wait",
+		"not reached: what apps have fetched, other servers, %sfiles of encrypted messages, "
+		"and events that wait",
 		s.sent.domain.n != 0 ? "other domains, " : "");
 	if (((const struct mam_conf *)mk_inst_conf(i))->groupchat)
 		mk_cmd_warn(c, "with 'groupchat: yes', members' own archives keep what he has said in rooms");
