@@ -7,6 +7,7 @@ EXTRA_DIST += plugins/lib/credentials/authzid.h
 EXTRA_DIST += plugins/lib/http-answers/README.md plugins/lib/http-answers/http_answers.h
 EXTRA_DIST += plugins/lib/command-results/README.md plugins/lib/command-results/command_results.h
 EXTRA_DIST += plugins/lib/command-results/json_command.h plugins/lib/command-results/account_request.h
+EXTRA_DIST += plugins/lib/command-results/unused_name.h
 EXTRA_DIST += plugins/lib/elements/vcard_names.h
 EXTRA_DIST += plugins/lib/elements/README.md plugins/lib/elements/elements.h
 EXTRA_DIST += plugins/lib/first-giver/README.md plugins/lib/first-giver/first_giver.h \

@@ -7,9 +7,9 @@
 #include "light.h"
 #include "../lib/command-results/account_request.h"
 #include "../lib/command-results/command_results.h"
+#include "../lib/command-results/unused_name.h"
 #include "workarounds.h"
 
-#include <meerkat/address_state.h>
 #include <meerkat/admission.h>
 #include <meerkat/carry.h>
 #include <meerkat/cursor.h>
@@ -113,6 +113,7 @@ const struct mk_removal_handler light_removal = { .size = sizeof light_removal,
 	static int run_##id(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 
 #define ROOM_ARG { "room", MK_ARG_JID, false, "the room's address" }
+#define FORCE_ARG { "force", MK_ARG_FLAG, true, "also if the address has no account yet" }
 
 /* A flood must not keep anybody from removing its sender, and members can be removed only once. */
 static bool is_removal(const struct wish *w)
@@ -449,18 +450,6 @@ COMMAND(set, "muc-light set", "PATCH /light-rooms/{room}", "Changes a room's tit
 	return change_details(i, c, st, NULL);
 }
 
-/* Whoever got an unused name later would be a member. */
-static int check_member(struct mk_cmd *c, struct mk_store *st, const struct mk_jid *user)
-{
-	if (mk_domain_type(user) == NULL || mk_region_is_remote(user))
-		return 0;
-	const enum mk_address_state state = mk_address_state(st, user);
-
-	if (state == MK_ADDRESS_IS_UNUSED)
-		return mk_cmd_fail(c, -MK_ENOENT, "%s: no such account", mk_jid_full(user));
-	return state == MK_ADDRESS_IS_UNDECIDED ? cmd_no_storage(c) : 0;
-}
-
 /* profiles has one for each member, or is NULL. Takes r. */
 static int list_members(struct mk_cmd *c, struct room *r, const struct mk_profile *profiles)
 {
@@ -479,7 +468,8 @@ static int list_members(struct mk_cmd *c, struct room *r, const struct mk_profil
 
 static const struct mk_arg affil_args[] = { ROOM_ARG,
 	{ "jid", MK_ARG_JID | MK_ARG_ANYBODY, true, "the user whose affiliation to change" },
-	{ "affiliation", MK_ARG_TEXT, true, "owner, member, or none, which removes the user" }, { 0 } };
+	{ "affiliation", MK_ARG_TEXT, true, "owner, member, or none, which removes the user" },
+	FORCE_ARG, { 0 } };
 COMMAND(affiliation, "muc-light affiliation",
 	"GET /light-rooms/{room}/affiliations; PUT /light-rooms/{room}/affiliations",
 	"Lists the members of a room, or changes one.", affil_args, .result = "[jid, affiliation]")
@@ -496,7 +486,7 @@ COMMAND(affiliation, "muc-light affiliation",
 			return mk_cmd_fail(c, -MK_EINVAL, "an affiliation must be owner, member or none");
 		if (mk_jid_local(jid).n == 0 || mk_claim_is_of(i, jid))
 			return mk_cmd_fail(c, -MK_EJID, "%s is not the address of a user", mk_jid_full(jid));
-		if (is != AFF_NONE && (err = check_member(c, st, jid)) < 0)
+		if (is != AFF_NONE && (err = cmd_check_name(c, st, jid, true)) < 0)
 			return err;
 		w = wish_of(c, AFFILIATE);
 		w.must_add = true;
@@ -546,14 +536,14 @@ COMMAND(config, "muc-light config", "GET /light-rooms/{room}/config; PATCH /ligh
 
 static const struct mk_arg create_args[] = { ROOM_ARG,
 	{ "owner", MK_ARG_JID, false, "the owner's bare JID" },
-	{ "fields", MK_ARG_WORDS, true, "FIELD=VALUE, as for muc-light config" }, { 0 } };
+	{ "fields", MK_ARG_WORDS, true, "FIELD=VALUE, as for muc-light config" }, FORCE_ARG, { 0 } };
 COMMAND(create, "muc-light create", "POST /light-rooms", "Creates a room.", create_args)
 {
 	struct wish w;
 	int err;
 	const struct mk_elem *fields = read_fields(i, c, st, &err);
 
-	if (err < 0)
+	if (err < 0 || (err = cmd_check_name(c, st, mk_cmd_arg_jid(c, "owner"), false)) < 0)
 		return err;
 	w = wish_of(c, CREATE);
 	w.by = mk_jid_to_bare(mk_cmd_arg_jid(c, "owner"));
@@ -668,7 +658,7 @@ static int add_first_member(struct mk_inst *i, struct mk_cmd *c, struct mk_store
 	if (mk_jid_parsez(address, &user) < 0 || !is_user(i, user))
 		err = mk_cmd_fail(c, -MK_EJID, "'members' must have only the bare addresses of users");
 	else if (w->must_add)
-		err = check_member(c, st, user);
+		err = cmd_check_name(c, st, user, true);
 	if (err == 0 && !mk_jid_eq(user, w->by))
 		affs_add(&w->affs, user, AFF_MEMBER, 0);
 	mk_jid_unref(&user);

@@ -221,7 +221,7 @@ NEED_HER_SOURCE = {"account check", "account confirm", "invite reset", "device-p
 # These also take a former account, a service, a domain's administrator or a user of another server.
 ANY_ADDRESS = {"storage export", "storage erase", "extdisco list", "pubsub list", "http logins", "admin code",
                "admin code-prepare", "admin code-status", "admin code-remove",
-               "muc-light create", "muc-light member", "muc-light invite", "muc-light configure",
+               "muc-light member", "muc-light invite", "muc-light configure",
                "muc-light joined", "muc-light members", "muc-light leave", "muc-light kick"}
 # These find nothing to undo if an earlier command has failed.
 UNDO = {"admin revoke", "group remove"}

@@ -296,7 +296,11 @@ def test_a_command_that_can_not_add_a_member_fails(make_server, connect):
         return light.server.request("muc-light affiliation", room=room.jid, jid=jid, affiliation="member")
 
     assert "too many rooms" in add(bob.bare)["error"]
-    assert "no such account" in add("mistyped@" + light.server.domain)["error"]
+    mistyped = "mistyped@" + light.server.domain
+    new = {"room": "new" + room.jid, "owner": mistyped}
+    assert light.server.request("muc-light create", **new).get("code") == "not-found"
+    light.server.command("muc-light create", **new, force=True)
+    assert "there is no account" in add(mistyped)["error"]
     assert "error" not in add(carol.bare) and "error" not in add("guest@elsewhere.example")
     members = light.server.command("muc-light affiliation", room=room.jid)["rows"]
     assert {m["jid"] for m in members} == {alice.bare, carol.bare, "guest@elsewhere.example"}
