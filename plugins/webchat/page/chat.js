@@ -186,7 +186,9 @@ async function adapt(converse, config, pages) {
 		addUserSearch(this._converse, converse.env);
 		addLabels(api);
 		adaptRooms(this._converse);
-		adaptInvitations(this._converse, converse.env);
+		const { noteRead, noteInvited } = followReading(this._converse, converse.env);
+
+		adaptInvitations(this._converse, converse.env, noteInvited);
 		followBack(this._converse);
 		recover(this._converse, converse.env, () => sleep(LOGOUT_MS).then(credentials));
 		bridgeOutages(this._converse, converse.ROOMSTATUS);
@@ -197,7 +199,7 @@ async function adapt(converse, config, pages) {
 
 		sendChanges(this._converse, converse.env, connection, outbox);
 		sendFiles(this._converse, outbox);
-		catchUp(this._converse, converse.env, followReading(this._converse, converse.env));
+		catchUp(this._converse, converse.env, noteRead);
 		showRecent(this._converse, converse.env,
 			[historySearch(this._converse, converse.env),
 				notifications(this._converse, converse.env),

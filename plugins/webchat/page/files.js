@@ -36,11 +36,14 @@ function put(slot, file, onProgress) {
 	});
 }
 
-function explanation(answer) {
+// isFinal: another attempt would fail too.
+function refusalIn(answer) {
 	const limit = answer.querySelector("file-too-large > max-file-size")?.textContent;
 
-	return limit ? t("file_too_large", { size: bytes(Number(limit)) })
-		: answer.querySelector("error > text")?.textContent ?? t("file_refused");
+	if (limit)
+		return Object.assign(refusal(t("file_too_large", { size: bytes(Number(limit)) })),
+			{ isFinal: true });
+	return refusal(answer.querySelector("error > text")?.textContent ?? t("file_refused"));
 }
 
 // Resolves to the attributes of the message that links to the file.
@@ -58,7 +61,7 @@ export async function upload({ api, session }, { Strophe: { NS }, stx }, connect
 			content-type="${file.type}"/></iq>`);
 
 	if (conditionOf(answer))
-		throw refusal(explanation(answer));
+		throw refusalIn(answer);
 	await put(answer.querySelector("slot > put"), file, (progress) => message.set({ progress }));
 	const url = answer.querySelector("slot > get").getAttribute("url");
 	const { body, oob_url } = await api.hook("afterFileUploaded", { file }, { body: url, oob_url: url });

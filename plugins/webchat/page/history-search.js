@@ -151,15 +151,15 @@ export function historySearch(_converse, env) {
 		const [from, to] = ["from", "to"].map((name) => message.getAttribute(name));
 		const isOwn = Strophe.getBareJidFromJid(from) === me(), isInRoom = archive !== me();
 		const jid = isInRoom ? archive : Strophe.getBareJidFromJid(isOwn ? to : from);
+		const name = (state.chatboxes.get(jid) ?? state.roster.get(jid))?.getDisplayName() ?? jid;
+		const sender = isInRoom ? Strophe.getResourceFromJid(from) : isOwn ? t("you") : name;
 		const text = textOf(message);
 
 		// An encrypted message's body only says that it is encrypted.
 		if (!text || message.querySelector(":scope > encrypted") ||
 		    (!isInRoom && (message.getAttribute("type") === "groupchat" || isRoomAddress(jid))))
 			return [];
-		return { jid, id, time, message,
-			text: (isInRoom ? Strophe.getResourceFromJid(from) + ": " : "") + text,
-			name: (state.chatboxes.get(jid) ?? state.roster.get(jid))?.getDisplayName() ?? jid };
+		return { jid, id, time, message, name, text: `${sender}: ${text}` };
 	}
 	const isRoomAddress = (jid) => state.chatboxes.get(jid) && isRoom(state.chatboxes.get(jid));
 

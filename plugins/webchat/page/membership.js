@@ -1,11 +1,12 @@
 // Ends memberships of rooms: the user's own, and another's on his card. A room that has ended hers leaves the
 // list. Converse's "Leave" would only close the room.
 
-import { button, dialog, el, t } from "./lib/parts.js";
+import { button, dialog, el, modal, row, t } from "./lib/parts.js";
 import { conditionOf, refusal } from "./connection.js";
 import { afterDrawing } from "./rooms.js";
 
 const REMOVED = ["301", "321", "322"];         // status codes of XEP-0045
+const CHECK_MS = 3000;                         // after that, she is asked without the server's answer
 const closing = new Map();                     // by the address of a room
 
 // Resolves when a room that is being closed has left the list.
@@ -47,6 +48,26 @@ export function followMembership(_converse, { Strophe: { NS }, stx }, connection
 			throw refusal(t("member_by_group", { group }));
 	}
 
+	async function checkOtherOwners(room) {
+		const answer = await connection.ask(stx`<iq type="get" to="${room.get("jid")}"
+			xmlns="jabber:client"><query xmlns="${NS.MUC_ADMIN}"><item affiliation="owner"/>
+			</query></iq>`);
+		const owners = conditionOf(answer) ? [] : answer.querySelectorAll("item");
+
+		if (owners.length === 1 && owners[0].getAttribute("jid") === me())
+			throw refusal(t("leave_last_owner"));
+	}
+
+	// Other rooms forget their members.
+	const keepsMembers = ({ features }) =>
+		!features.get("fetched") || features.get("persistent") || features.get("membersonly");
+
+	async function checkLeaving(room) {
+		await checkGroups(room, me());
+		if (keepsMembers(room) && room.getOwnAffiliation() === "owner")
+			await checkOtherOwners(room);
+	}
+
 	const askRoom = async (room, query) => conditionOf(await connection.ask(
 		stx`<iq type="set" to="${room.get("jid")}" xmlns="jabber:client">${query}</iq>`));
 	const removal = (jid) =>
@@ -54,11 +75,9 @@ export function followMembership(_converse, { Strophe: { NS }, stx }, connection
 
 	async function leave(room) {
 		const rank = room.getOwnAffiliation();
-		const { fetched, persistent, membersonly } = room.features.attributes;
 
 		await checkGroups(room, me());
-		// Other rooms forget their members.
-		if (!fetched || persistent || membersonly) {
+		if (keepsMembers(room)) {
 			room.isLeaving = true;
 			const error = await askRoom(room, ["owner", "admin"].includes(rank) ? removal(me())
 				: stx`<query xmlns="${NS.MUC_REGISTER}"><remove/></query>`)
@@ -82,9 +101,20 @@ export function followMembership(_converse, { Strophe: { NS }, stx }, connection
 		room.save({ sidebar_view: "occupants" });
 	}
 
-	const askToLeave = (room) => dialog({ title: t("leave_title", { name: room.getDisplayName() }),
-		text: t(room.features.get("membersonly") ? "leave_private" : "leave_open"),
-		submit: t("leave"), kind: "danger", action: () => leave(room) });
+	async function askToLeave(room) {
+		const name = room.getDisplayName();
+		const problem = await Promise.race([checkLeaving(room).catch((thrown) => thrown),
+			new Promise((resolve) => setTimeout(resolve, CHECK_MS))]);
+
+		if (problem?.code === "refused")
+			modal(t("leave_refused", { name }), (end) =>
+				[el("p", {}, problem.message), row(button(t("close"), end))]);
+		else
+			dialog({ title: t("leave_title", { name }),
+				text: t(room.features.get("membersonly") ? "leave_private" : "leave_open"),
+				submit: t("leave"), kind: "danger", action: () => leave(room) });
+	}
+
 	const askToRemove = (room, member) => dialog({
 		title: t("remove_title", { name: member.getDisplayName() }),
 		text: t(room.features.get("membersonly") ? "remove_private" : "remove_open"),

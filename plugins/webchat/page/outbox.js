@@ -38,7 +38,7 @@ function drawStates(_converse, { html }, sendAgain, discard) {
 	// Deleting a correction would also hide the message that has arrived.
 	const unsent = (message) => html`<div class="delivery unsent">
 		<strong>${label(message, "unsent")}</strong>
-		<button type="button" @click=${() => sendAgain(message)}>${
+		<button type="button" ?hidden=${message.get("is_final")} @click=${() => sendAgain(message)}>${
 			t(message.get("is_upload") && !message.file ? "file_again" : "send_again")}</button>
 		<button type="button" ?hidden=${message.get("edited")} @click=${() => discard(message)}>${
 			t(message.get("change") ? "cancel" : "discard")}</button></div>`;
@@ -181,7 +181,7 @@ export function addOutbox(_converse, env, connection) {
 			console.warn(problem);
 			queued.delete(message);
 			if (message.collection)
-				message.save({ delivery: "unsent",
+				message.save({ delivery: "unsent", is_final: Boolean(problem?.isFinal),
 					...problem?.code === "refused" && { error_text: problem.message } });
 		};
 

@@ -47,6 +47,12 @@ function tidyMembers({ api, exports }) {
 
 		createAffiliationChangeMessage.call(this, Object.create(occupant, { get: { value: get } }));
 	};
+	// What a room tells the user about herself has no address. Converse would add a nameless member.
+	const { handleAffiliationChangedMessage } = exports.MUC.prototype;
+	exports.MUC.prototype.handleAffiliationChangedMessage = function (stanza) {
+		if (stanza.querySelector("x > item[jid]"))
+			handleAffiliationChangedMessage.call(this, stanza);
+	};
 	// Converse's heading has no singular.
 	afterDrawing(api, "converse-muc-occupants", (list) => {
 		list.querySelector(".occupants-heading:not(.members)")

@@ -16,10 +16,11 @@ export const messagesOf = (chat) => chat.messages.filter((m) =>
 	chat.isChatMessage(m) && (m.get("body") || m.get("plaintext") || m.isRetracted()));
 export const isVisible = (message) => !message.get("retracted") && !message.get("moderated");
 
-// Gives noteRead(jid, id), for a marker (XEP-0333) that another device has sent.
+// Gives noteRead(jid, id), for a marker (XEP-0333) that another device has sent, and noteInvited(jid, id),
+// for a room's invitation with that id in the user's archive.
 export function followReading(_converse, { stx }) {
 	const { api, state } = _converse;
-	const published = new Map(), marked = new Map(), due = new Set();
+	const published = new Map(), marked = new Map(), invited = new Map(), due = new Set();
 	const me = () => _converse.session.get("bare_jid");
 	const archiveOf = (chat) => isRoom(chat) ? chat.get("jid") : me();
 	const idOf = (chat, message) => message.get(idKey(_converse, chat));
@@ -36,13 +37,15 @@ export function followReading(_converse, { stx }) {
 	}
 
 	// The messages after the last one that the user has written or read. Another device may have marked
-	// any entry of the archive, such as a reaction.
+	// any entry of the archive, such as a reaction. In a room that she has never read, they begin with
+	// her invitation, since the server's ids grow across its archives.
 	function count(chat) {
 		const jid = chat.get("jid"), messages = messagesOf(chat);
 		const ids = [published.get(jid), marked.get(jid), chat.get("read_id")].filter(Boolean);
+		const start = ids.length > 0 ? published.get(jid) : invited.get(jid);
 		const at = messages.findLastIndex((m) => m.get("sender") === "me" ||
 			ids.includes(idOf(chat, m)) || ids.includes(m.get("msgid")) || ids.includes(m.id) ||
-			compareIds(idOf(chat, m), published.get(jid)) < 0);
+			compareIds(idOf(chat, m), start) < 0);
 		const isShown = !chat.isHidden(), read = isShown ? messages.at(-1) : messages[at];
 		const n = isShown ? 0 : messages.slice(at + 1).filter(isVisible).length;
 		const all = chat.messages.models;
@@ -112,5 +115,6 @@ export function followReading(_converse, { stx }) {
 		attrs?.is_carbon && attrs.sender === "me" && attrs.marker === "displayed" &&
 			note(marked, attrs.contact_jid, attrs.marker_id));
 	document.addEventListener("visibilitychange", () => state.chatboxes.forEach(countSoon));
-	return (jid, id) => note(marked, jid, id);
+	return { noteRead: (jid, id) => note(marked, jid, id),
+		noteInvited: (jid, id) => compareIds(id, invited.get(jid)) < 0 || note(invited, jid, id) };
 }

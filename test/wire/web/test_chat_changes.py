@@ -8,6 +8,7 @@ import pytest
 import mk
 from mk import axe, browser
 from mk.backends import until
+from mk.muc import Room
 from mk.pubsub import Node, items
 from support import upload
 from support.chat_window import (BOOKMARKS, DELETED, HAS_STARTED, ChatWindow, chat_site, post, reacts,
@@ -18,6 +19,9 @@ from support.tombstones import corrects, retracts
 pytestmark = [pytest.mark.outside("starts a browser"), pytest.mark.heavy]
 
 TIMES = "[...document.querySelectorAll('.chat-msg__time')].map((e) => e.getAttribute('timestamp'))"
+OFFERED = """return [...document.querySelectorAll('.unsent button')].filter((e) => e.checkVisibility())
+    .map((e) => e.textContent)"""
+QUESTION = "document.querySelector('.modal form.confirm strong')?.textContent ?? null"
 PNG = "iVBORw0KGgoAAAANSUhEUgAAAAEAAAABCAYAAAAfFcSJAAAADUlEQVR42mP8z8DwHwAFBQIAX8jx0gAAAABJRU5ErkJggg=="
 BOTH = pytest.mark.parametrize("kind", ["direct", "room"])
 
@@ -26,8 +30,8 @@ BOTH = pytest.mark.parametrize("kind", ["direct", "room"])
 def s(tmp_path_factory):
     if browser.missing():
         pytest.skip("not installed: " + browser.missing())
-    with chat_site(str(tmp_path_factory.mktemp("converse")), mam={"search": True}, groups={},
-                   muc={"message_rate": 0}) as site:
+    with chat_site(str(tmp_path_factory.mktemp("converse")), mam={"search": True},
+                   groups={"admin_as_owner": True}, muc={"message_rate": 0}) as site:
         yield site
 
 
@@ -146,6 +150,7 @@ def test_the_search_leads_to_an_edited_message_in_older_history(s, b, online, ki
             p.post("plum-cake", corrects("plum-jam"))
     p.open()
     search(b, "plum", 1)
+    assert b.texts("dialog li .text") == [(p.by_bob or p.bob.bare + ": ") + "plum-cake"]
     b.click("document.querySelector('dialog li button')")
     b.until("document.querySelector('.found .chat-msg__text')?.innerText === 'plum-cake'")
     assert b.shown(p.jid)[:2] == ["plum-cake", "n0"]
@@ -237,6 +242,7 @@ def test_a_file_that_has_not_arrived_is_marked(s, b, online):
     b.folds(p.jid, "Hello", "failed.txt")
     b.attach("large.txt", 2 << 20)
     b.says("larger than")
+    assert b.run(OFFERED) == ["Delete"]
     b.press("Delete")
     s.signal.refuse = True
     s.signal.cut()
@@ -283,12 +289,21 @@ def test_leave_tells_the_last_owner_and_a_groups_member_why_they_cant(s, b, onli
         s.command("group add", **group, jid=jid)
     p.open()
     b.ask_to_leave()
-    b.submit("dialog")
     b.says("Everybody in “Family” is a member")
+    b.click("document.querySelector('dialog button')")
     s.command("group delete", **group)
     p.room.affiliation(p.bob, p.ann.bare, "owner")
     p.room.affiliation(p.bob, p.bob.bare, "member")
     b.says("is now an owner")
+    b.ask_to_leave()
+    b.says("You are the only owner")
+    assert b.texts("dialog button") == ["Close"]
+    axe.check(b)
+    b.click("document.querySelector('dialog button')")
+    p.room.affiliation(p.ann, p.bob.bare, "owner")
+    b.ask_to_leave()
+    b.says("new invitation")
+    p.room.affiliation(p.ann, p.bob.bare, "member")
     b.submit("dialog")
     b.says("You are the only owner")
     p.room.affiliation(p.ann, p.bob.bare, "owner")
@@ -342,6 +357,46 @@ def test_a_removed_member_loses_the_group_and_gets_a_new_invitation(s, b, online
             axe.check(b)
     b.agree()
     b.folds(p.jid, "Hello")
+
+
+def test_an_invitation_ends_with_its_membership(s, b, online):
+    ann, (bob,) = s.account(), online(s, 1)
+    lost, kept = (Room(f"{name}-{ann.user}@conference.{s.domain}") for name in ("lost", "kept"))
+    for room, name in (lost, "Lost"), (kept, "Kept"):
+        room.create(bob, "Bob", membersonly=1, persistentroom=1, roomname=name)
+    lost.affiliation(bob, ann.jid, "member")
+    bob.send(f"<message to='{ann.jid}' id='i'><x xmlns='jabber:x:conference' jid='{lost.jid}'/></message>")
+    lost.affiliation(bob, ann.jid, "none")
+    post(bob, ann.jid, "Hello")
+    b.log_in(s, ann)
+    b.lists((bob.bare, 1, "Hello"))
+    s.command("muc affiliation", room=kept.jid, jid=ann.jid, affiliation="member")
+    b.sees(QUESTION, 'Your administrator has invited you to join the groupchat "Kept"')
+    s.command("muc affiliation", room=kept.jid, jid=ann.jid, affiliation="none")
+    b.sees(QUESTION, None)
+    b.until("!document.querySelector('.modal-backdrop')")
+
+
+def test_the_first_administrator_enters_a_groups_room(s, b, online):
+    ann, (bob,) = s.account(), online(s, 1)
+    room, group = Room(f"{ann.user}@conference.{s.domain}"), {"domain": s.domain, "group": ann.user}
+    s.command("admin grant", jid=ann.jid)
+    s.command("muc create", room=room.jid, owner=room.jid, fields="membersonly=1\nwhois=anyone")
+    s.command("group create", **group)
+    for jid in room.jid, bob.bare:
+        s.command("group add", **group, jid=jid)
+    room.join(bob, "Bob")
+    post(bob, room.jid, "before")
+    s.command("group add", **group, jid=ann.jid)
+    post(bob, room.jid, "after")
+    b.emulate(360, 740)         # where a room does not open by itself
+    b.log_in(s, ann)
+    b.lists((room.jid, 1, "Bob: after"))
+    b.choose(room.jid)
+    b.folds(room.jid, "before", "after")
+    b.emulate(1280, 800)
+    b.show_members("Bob", ann.user)
+    assert "no longer" not in b.texts("converse-muc")[0]
 
 
 def test_a_reply_has_no_quote_in_the_list_and_can_be_edited(s, b, online):

@@ -1,6 +1,7 @@
 // Deutsch
 export default {
 	account: "Ihr Konto",
+	administrator: "Ihr Administrator",
 	attachment: "Datei",
 	back: "Zurück zu den Chats",
 	chats: "Chats",
@@ -29,6 +30,7 @@ export default {
 	leave_open: "Sie verlieren Ihre Rechte in dieser Gruppe und erhalten keine Nachrichten mehr daraus.",
 	leave_private: "Sie können diese Gruppe nicht mehr lesen und brauchen eine neue Einladung, um " +
 		"zurückzukehren.",
+	leave_refused: "Sie können {name} nicht verlassen",
 	leave_title: "{name} verlassen?",
 	login_help: "Melden Sie sich mit Ihrem Benutzernamen oder Ihrer ganzen Chat-Adresse an.",
 	login_title: "Chat",
@@ -70,4 +72,5 @@ export default {
 	waiting: "Wartet",
 	welcome: "Willkommen",
 	welcome_help: "Wählen Sie einen Chat aus der Liste, oder beginnen Sie einen neuen.",
+	you: "Sie",
 };

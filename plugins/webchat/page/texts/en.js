@@ -1,6 +1,7 @@
 // English
 export default {
 	account: "Your account",
+	administrator: "Your administrator",
 	attachment: "File",
 	back: "Back to the chats",
 	chats: "Chats",
@@ -28,6 +29,7 @@ export default {
 		"or destroy the group.",
 	leave_open: "You lose your rights in this group, and get no more messages from it.",
 	leave_private: "You can no longer read this group, and need a new invitation to return.",
+	leave_refused: "You can't leave {name}",
 	leave_title: "Leave {name}?",
 	login_help: "Log in with your user name, or your whole chat address.",
 	login_title: "Chat",
@@ -67,4 +69,5 @@ export default {
 	waiting: "Waiting",
 	welcome: "Welcome",
 	welcome_help: "Choose a chat from the list, or begin a new one.",
+	you: "You",
 };

@@ -1,6 +1,7 @@
 // Español. A language model made this translation.
 export default {
 	account: "Tu cuenta",
+	administrator: "El administrador",
 	attachment: "Archivo",
 	back: "Volver a los chats",
 	chats: "Chats",
@@ -27,6 +28,7 @@ export default {
 	leave_last_owner: "Nadie más es propietario. Nombra antes a otro, o elimina el grupo.",
 	leave_open: "Perderás tus permisos en este grupo y no recibirás más mensajes de él.",
 	leave_private: "Ya no podrás leer este grupo, y necesitarás otra invitación para volver.",
+	leave_refused: "No puedes salir de {name}",
 	leave_title: "¿Salir de {name}?",
 	login_help: "Inicia sesión con tu nombre de usuario o tu dirección de chat completa.",
 	login_title: "Chat",
@@ -67,4 +69,5 @@ export default {
 	waiting: "En espera",
 	welcome: "Te damos la bienvenida",
 	welcome_help: "Elige un chat de la lista o empieza uno nuevo.",
+	you: "Tú",
 };

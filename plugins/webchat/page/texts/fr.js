@@ -1,6 +1,7 @@
 // Français. A language model made this translation.
 export default {
 	account: "Votre compte",
+	administrator: "Votre administrateur",
 	attachment: "Fichier",
 	back: "Retour aux discussions",
 	chats: "Discussions",
@@ -29,6 +30,7 @@ export default {
 	leave_open: "Vous perdez vos droits dans ce groupe et n’en recevrez plus de messages.",
 	leave_private: "Vous ne pourrez plus lire ce groupe, et il faudra une nouvelle invitation pour y " +
 		"revenir.",
+	leave_refused: "Vous ne pouvez pas quitter {name}",
 	leave_title: "Quitter {name} ?",
 	login_help: "Connectez-vous avec votre nom d’utilisateur ou votre adresse de chat complète.",
 	login_title: "Chat",
@@ -71,4 +73,5 @@ export default {
 	waiting: "En attente",
 	welcome: "Bienvenue",
 	welcome_help: "Choisissez une discussion dans la liste ou commencez-en une.",
+	you: "Vous",
 };
