@@ -500,10 +500,15 @@ static bool name_matches(struct mk_arena *a, const char *name, const char *text)
 	return true;
 }
 
-static bool user_matches(const struct account_search *s, struct mk_str user)
+/* Accents may be left out. */
+static bool user_matches(const struct account_search *s, struct mk_arena *a, struct mk_str user)
 {
-	return *s->text == '\0' ||
-		(s->in_user.n != 0 && memmem(user.p, user.n, s->in_user.p, s->in_user.n) != NULL);
+	if (s->in_user.n == 0)
+		return *s->text == '\0';
+	const struct mk_str plain = mk_words_fold(a, user);
+
+	return memmem(user.p, user.n, s->in_user.p, s->in_user.n) != NULL ||
+		memmem(plain.p, plain.n, s->in_user.p, s->in_user.n) != NULL;
 }
 
 static void add_match(struct account_search *s, const struct mk_profile *p)
@@ -535,7 +540,7 @@ static int search_among(struct account_search *s, struct mk_store *st, const str
 	uint32_t count = 0;
 
 	for (int k = 0; k < n; k++) {
-		if ((!has_names && !user_matches(s, users[k])) ||
+		if ((!has_names && !user_matches(s, mk_store_arena(st), users[k])) ||
 		    mk_jid_make(users[k], domain, MK_STR_NONE, &jids[count]) < 0)
 			continue;
 		people[count] = (struct mk_profile){ .jid = jids[count] };
@@ -547,7 +552,7 @@ static int search_among(struct account_search *s, struct mk_store *st, const str
 	const int r = has_names ? mk_profiles_read(st, NULL, people, count) : 0;
 
 	for (uint32_t k = 0; k < count; k++) {
-		if (r == 0 && s->left >= 0 && (user_matches(s, mk_jid_local(jids[k])) ||
+		if (r == 0 && s->left >= 0 && (user_matches(s, mk_store_arena(st), mk_jid_local(jids[k])) ||
 		    (people[k].name != NULL && name_matches(mk_store_arena(st), people[k].name, s->text))))
 			add_match(s, &people[k]);
 		mk_jid_unref(&jids[k]);
