@@ -143,6 +143,13 @@ def test_one_browser_makes_two_accounts_with_a_link_for_two(s, window):
         window.says(name + "@" + DOMAIN)
 
 
+def test_a_revoked_link_does_not_pass_for_a_used_one(s, window):
+    token = s.command("invite create", domain=DOMAIN)["rows"][0]["token"]
+    s.ctl("invite", "revoke", DOMAIN, token)
+    window.open("http://%s:%d/invite/%s" % (DOMAIN, s.http, token))
+    window.says("It has been used or revoked, or it has expired.")
+
+
 def test_an_invitation_does_not_show_a_deleted_group(s, b):
     group = {"domain": DOMAIN, "group": "choir"}
     s.command("group create", **group)
@@ -181,8 +188,23 @@ def test_a_membership_shows_the_group_that_it_comes_from(s, b):
     assert "a member again at the next login" in removed.stderr
 
 
+def test_a_room_lists_a_groups_member_before_her_first_login(s, b):
+    group, room = {"domain": "home.test", "group": "all"}, "family@conference.home.test"
+    s.command("domain add", domain="home.test", type="people")
+    s.command("muc create", room=room, owner=room, fields="membersonly=1")
+    s.command("group create", **group, title="Everybody", everybody=True)
+    s.command("group add", **group, jid=room)
+    new = s.account("newcomer", "home.test")
+    b.show("rooms/" + room)
+    assert b.texts("tbody td")[:3] == [new.jid, "Member from the next login on", "Everybody"]
+    looks_right(b, "family")
+    b.dialog("Edit", new.jid, affiliation="outcast")
+    assert first_cells(b) == [new.jid] and "Banned" in b.texts("td")
+    s.command("domain disable", domain="home.test")
+
+
 def test_a_room_takes_no_mistyped_address(s, b):
-    room, _ = new_room(s, "study"), s.account("john.smith")
+    room, john = new_room(s, "study"), s.account("john.smith")
     b.show("rooms")
     b.press("Create a room")
     b.submit("dialog", room="lost", owner="adda")
@@ -191,14 +213,14 @@ def test_a_room_takes_no_mistyped_address(s, b):
     b.press("Cancel")
     b.show("rooms/" + room)
     b.press("Add a member")
-    b.submit("dialog", jid="jon.smith")
-    b.says("Give the whole address")
-    b.submit("dialog", jid="jon.smith@" + DOMAIN)
-    b.says("there is no account jon.smith@")
+    for typed, address in ("jon", "jon@" + DOMAIN), ("jon.smith@" + DOMAIN,) * 2:
+        b.submit("dialog", jid=typed)
+        b.says("there is no account " + address)
     looks_right(b, "member")
     b.submit("dialog", jid="partner.test", isDomain=True)
     b.until("!document.querySelector('dialog')")
-    assert affiliations(s, room) == {s.ada.jid: "owner", "partner.test": "member"}
+    b.dialog("Add a member", jid="john.smith")
+    assert affiliations(s, room) == {s.ada.jid: "owner", "partner.test": "member", john.jid: "member"}
 
 
 def test_the_commands_refuse_a_mistyped_address(s, connect):
@@ -227,6 +249,7 @@ def test_errors_say_what_to_do(s, b):
     b.press("Add an account")
     b.submit("dialog", name="mary ann", password=PASSWORD)
     b.says("write it like alice@example.org, without spaces")
+    assert "argument" not in b.errors()
 
 
 def test_unsaved_settings_outlast_other_changes_and_a_dead_link(s, b):
@@ -359,6 +382,32 @@ def test_people_are_found_by_their_real_names_and_by_their_state(s, b):
     looks_right(b, "people")
     b.run("document.querySelector('[name=suspended]').click()")
     assert first_cells(b) == [max_.jid]
+
+
+def test_a_user_name_is_found_without_its_accents(s, b):
+    found = s.account("jürgen")
+    b.show("people")
+    for text in "jurgen", "JÜRG":
+        b.submit("main", search=text)
+        assert first_cells(b) == [found.jid]
+
+
+def test_the_consoles_address_leads_back_to_the_tabs_login(s, window):
+    b, url = window, "http://localhost:%d" % s.http  # where the browser obeys Cross-Origin-Opener-Policy
+    b.open(url + "/console/")
+    b.submit("main", name=s.ada.jid, password=PASSWORD)
+    b.says(s.ada.jid)
+    for paths in ["/console/"], ["/console/#/people"] * 2, ["/console/"], ["/account/", "/console/"]:
+        for path in paths:
+            b.open(url + path)
+        b.says(s.ada.jid)
+        b.reload()
+        b.says(s.ada.jid)
+    b.press("Log out")
+    b.until("!!document.querySelector('[name=password]')")
+    b.open(url + "/console/")
+    b.until("!!document.querySelector('[name=password]')")
+    b.open("about:blank")
 
 
 def test_back_keeps_the_search(s, b):

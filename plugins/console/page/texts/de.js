@@ -147,6 +147,7 @@ export default {
 	make_temporary: "Raum befristen",
 	make_temporary_help: "{name} wird mit seinem Verlauf gelöscht, sobald er leer ist. Das lässt sich nicht rückgängig machen.",
 	meaning: "Bedeutung",
+	member_pending: "Mitglied ab der nächsten Anmeldung",
 	member_total: "Mitglieder: {n}",
 	members: "Mitglieder",
 	memory: "Speicher",

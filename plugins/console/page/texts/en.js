@@ -147,6 +147,7 @@ export default {
 	make_temporary: "Make the room temporary",
 	make_temporary_help: "{name} is removed with its history as soon as it is empty. There is no way back.",
 	meaning: "Meaning",
+	member_pending: "Member from the next login on",
 	member_total: "Members: {n}",
 	members: "Members",
 	memory: "Memory",

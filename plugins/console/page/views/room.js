@@ -1,8 +1,8 @@
 // One room: its settings, members and occupants.
 
 import { button, dialog, el, form, row, t, table } from "../lib/parts.js";
-import { ask, list, maybe, part } from "../lib/server.js";
-import { addressField, change, dialogButton, go, link, note, optional } from "../common.js";
+import { Problem, ask, get, list, maybe, part } from "../lib/server.js";
+import { addressField, change, dialogButton, fullAddress, go, link, note, optional } from "../common.js";
 import { groupLink, groupPath } from "./groups.js";
 
 const PREFIX = "muc#roomconfig_";
@@ -44,27 +44,49 @@ async function loadGroups({ me }, at) {
 	const groups = me.plugins.has("groups") ? await maybe(list(at + "/groups"), []) : [];
 
 	return Promise.all(groups.map(async (g) =>
-		({ ...g, members: new Set((await maybe(list(groupPath(g.domain, g.group)), [])).map((e) => e.jid)) })));
+		({ ...g, members: new Set((await maybe(list(groupPath(g.domain, g.group)), []))
+			.filter((e) => e.kind !== "room").map((e) => e.jid)) })));
 }
 
-function members(affiliations, groups, set) {
+// A name without "@" is that of an account at the domain that the room belongs to.
+async function memberAddress({ me }, room, name) {
+	const service = room.split("@")[1];
+
+	if (name.includes("@"))
+		return name.trim();
+	for (const domain of [service.replace(/^.*?\./, ""), me.name.split("@")[1]].filter(Boolean))
+		if ((await maybe(get(`/domains/${part(domain)}/room-service`)))?.address === service)
+			return fullAddress(name, domain);
+	throw new Problem(400, "invalid", t("whole_address"));
+}
+
+// A group gives a new account its rooms at the first login.
+function withGroupMembers(affiliations, groups) {
+	const known = new Set(affiliations.map((a) => a.jid));
+	const others = new Set(groups.flatMap((g) => [...g.members].filter((jid) => !known.has(jid))));
+
+	return [...affiliations, ...[...others].map((jid) => ({ jid, affiliation: "member", isPending: true }))];
+}
+
+function members(affiliations, groups, addressOf, set) {
 	// A group gives the membership again at each login, unless the member is banned.
 	const groupsOf = (a) => a.affiliation === "outcast" ? [] : groups.filter((g) => g.members.has(a.jid));
 	const origin = (a) => groupsOf(a).map((g, k) => [k > 0 && ", ", groupLink(g.domain, g)]);
 	const affiliation = (value) => ["affiliation", t("affiliation"),
 		{ value, options: AFFILIATIONS.map((a) => [a, t("affiliation_" + a)]) }];
-	const check = (jid, { isDomain }) => jid.includes("@") === isDomain && t(isDomain ? "only_domain" : "whole_address");
+	const check = (jid, { isDomain }) => isDomain && jid.includes("@") && t("only_domain");
+	const add = async (v) => set({ jid: v.isDomain ? v.jid.trim() : await addressOf(v.jid), affiliation: v.affiliation });
 
-	return [row(dialogButton(t("add_member"), { action: (v) => set({ jid: v.jid.trim(), affiliation: v.affiliation }),
+	return [row(dialogButton(t("add_member"), { action: add,
 		fields: [addressField("jid", t("address"), { placeholder: "alice@example.org", check }), affiliation("member"),
 			["isDomain", t("is_domain"), { type: "checkbox" }]] }, "main")),
 	table(t("affiliations"), [[t("address"), (a) => a.jid, "wide"],
-		[t("affiliation"), (a) => t("affiliation_" + a.affiliation)],
+		[t("affiliation"), (a) => t(a.isPending ? "member_pending" : "affiliation_" + a.affiliation)],
 		...groups.length > 0 ? [[t("through_group"), origin, "wide"]] : [],
 		["", (a) => [dialogButton(t("edit"), { text: a.jid, fields: [affiliation(a.affiliation)], submit: t("save"),
 			action: (v) => set({ jid: a.jid, ...v }) }, "small"),
 		groupsOf(a).length === 0 && button(t("kick"), () => set({ jid: a.jid, affiliation: "none" }), "small danger")],
-		"act"]], affiliations), groups.length > 0 && note(t("through_group_help"))];
+		"act"]], withGroupMembers(affiliations, groups)), groups.length > 0 && note(t("through_group_help"))];
 }
 
 export async function drawRoom(ctx, name) {
@@ -80,7 +102,8 @@ export async function drawRoom(ctx, name) {
 			go("rooms");
 		} });
 
-	return [name, members(affiliations, groups, (args) => change(ctx, "PUT", at + "/affiliations", args)),
+	return [name, members(affiliations, groups, (typed) => memberAddress(ctx, name, typed),
+		(args) => change(ctx, "PUT", at + "/affiliations", args)),
 		table(t("occupants"), [[t("nickname"), (o) => o.nick, "wide"],
 			[t("address"), (o) => o.jid && link("people", o.jid.split("/")[0]), "wide"], [t("role"), (o) => o.role],
 			["", (o) => button(t("kick"), () => change(ctx, "DELETE", at + "/occupants", { nick: o.nick }), "small"), "act"]],

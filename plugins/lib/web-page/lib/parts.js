@@ -80,7 +80,8 @@ export function explain(problem) {
 	return problem.status === 0 ? t(problem.isChange ? "unanswered" : "away")
 		: problem.status === 401 ? t("wrong_password")
 		: problem.status === undefined ? String(problem)
-		: problem.message || t(problem.status === 503 ? "later" : "failed");
+		// A form does not show the names of a command's arguments.
+		: problem.message?.replace(/ \(argument '[\w-]+'\)$/, "") || t(problem.status === 503 ? "later" : "failed");
 }
 
 // A change that has failed may have been made, in part or by somebody else. So frame.js draws the view again.

@@ -18,12 +18,30 @@ function accept(login) {
 	[name, authorization, sealed] = [login.name, bySession(login), applyPad(text, pad)];
 	accepted = login;
 	storage("sessionStorage")?.setItem(KEY, pad);
-	history.replaceState(sealed, "");
+	// Without a fragment, opening the page's address again would replace this entry.
+	history.replaceState(sealed, "", location.hash || "#/");
 }
 
+// An entry of the history that has no login leaves that of the others alone.
 function forget() {
-	storage("sessionStorage")?.removeItem(KEY);
+	if (authorization !== null)
+		storage("sessionStorage")?.removeItem(KEY);
 	authorization = name = sealed = accepted = secondFactor.code = null;
+}
+
+// Other pages can read this mark, but not history.state.
+function markEntry() {
+	if (history.state !== null && navigation.currentEntry.getState() !== KEY)
+		navigation.updateCurrentEntry({ state: KEY });
+}
+
+// The page was opened again, in a new entry of the history. This does no more than the Back button.
+function returnToLogin() {
+	const earlier = window.navigation?.entries().slice(0, navigation.currentEntry.index)
+		.findLast((entry) => entry.getState() === KEY);
+
+	if (earlier)
+		navigation.traverseTo(earlier.key);
 }
 
 export const tabLogin = {
@@ -54,7 +72,12 @@ export const tabLogin = {
 		const pad = storage("sessionStorage")?.getItem(KEY);
 		const login = pad && typeof history.state === "string" && parse(applyPad(history.state, pad));
 
-		addEventListener("hashchange", () => history.replaceState(sealed, ""));
+		// Opening the same address again makes no hashchange.
+		for (const event of ["hashchange", "popstate"])
+			addEventListener(event, () => history.replaceState(sealed, ""));
+		window.navigation?.addEventListener("currententrychange", markEntry);
+		if (pad && history.state === null && !location.hash)
+			returnToLogin();
 		if (!login?.session)
 			return;
 		[name, authorization, sealed] = [login.name, bySession(login), history.state];
