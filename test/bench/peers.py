@@ -11,9 +11,9 @@ and the range of the rounds. If a server breaks a limit of the scenario, the exi
 writes nothing. Each server runs with its built-in storage, and again with this machine's PostgreSQL, whose
 CPU time counts too. install-peers puts the other servers into a folder for --root.
 
-With --mongooseim, the servers are Meerkat and that release of MongooseIM (tried with 6.8), on PostgreSQL with
-one and with three nodes. They have their own table in the manual. Empty the folder of --data when PostgreSQL
-or MongooseIM has a new version.
+With --mongooseim, the servers are Meerkat and that release of MongooseIM (tried with 6.13), on PostgreSQL
+with one and with three nodes. They have their own table in the manual. Empty the folder of --data when
+PostgreSQL or MongooseIM has a new version.
 """
 
 import argparse

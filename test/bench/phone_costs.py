@@ -143,7 +143,7 @@ def compare(names: list[str], build: str, root: str, variables: dict[str, str], 
 # ---- clusters of Meerkat and MongooseIM ----
 
 def cluster_scenario(with_block_lists: bool) -> Json:
-    """The phone scenario without resumptions, at which MongooseIM 6.8 takes a phone out of its rooms."""
+    """The phone scenario without resumptions, at which MongooseIM 6.13 takes a phone out of its rooms."""
     with open(SCENARIO) as f:
         plan: Json = yaml.safe_load(f)
     plan["phases"] = [phase for phase in plan["phases"] if phase["name"] != "resume"]

@@ -175,15 +175,21 @@ class MongooseIM(Peer):
     """A node of a release that includes Erlang. The release's folder is only read.
 
     To save it work, it has no block lists, for which it would query the database at each stanza, and no
-    search in archives. Its connections hibernate after two seconds of silence, not after each stanza.
+    search in archives. Its connections hibernate after two seconds of silence, not after each stanza. It has
+    rules for push notifications, without which it would query the database for each recipient who is online.
     """
 
     NEEDS = "lib/mongooseim-*/priv/pg.sql"
+    PUSH_CONDITIONS = ", ".join(f'{{ body = "non_empty", {condition} }}' for condition in (
+        'event = "msg", user_status = "offline"',
+        'event = "msg", user_status = "online", client_state = "inactive"',
+        'event = "unack_msg"'))
     MODULES = {
         **dict.fromkeys("adhoc cache_users caps carboncopy csi disco ping presence register time "
                         "version".split(), ""),
         **dict.fromkeys("last offline private pubsub vcard".split(), 'backend = "rdbms"'),
-        "event_pusher": 'push = { backend = "rdbms" }',
+        "event_pusher": 'push.backend = "rdbms", push.rules = '
+                        f'[{{ action = "push", content = "message", conditions = [{PUSH_CONDITIONS}] }}]',
         "mam": "full_text_search = false, async_writer = { enabled = true }, pm = {}, muc = {}",
         "muc": 'backend = "rdbms", online_backend = "cets"',
         "roster": 'backend = "rdbms", versioning = true, store_current_id = true',
@@ -206,8 +212,9 @@ class MongooseIM(Peer):
             os.symlink(os.path.join(release, folder), self.path("release", folder))
         self.write("release/etc/vm.dist.args",
                    "-start_epmd false\n-kernel inet_dist_use_interface {127,0,0,1}\n")
+        # The frequent full garbage collections are from the release's own vm.args, and save it much memory.
         self.write("release/etc/vm.args", f"-sname node{self.port}@localhost\n-setcookie {cookie}\n"
-                                          f"+S 1 {' '.join(NO_BUSY_WAIT)}\n")
+                                          f"+S 1 {' '.join(NO_BUSY_WAIT)}\n-env ERL_FULLSWEEP_AFTER 2\n")
         self.write("release/etc/mongooseim.toml", f"""
 [general]
 loglevel = "error"
