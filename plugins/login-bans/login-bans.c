@@ -10,6 +10,7 @@
 
 #include <meerkat/login.h>
 #include <meerkat/rights.h>
+#include <stdatomic.h>
 #include <stdio.h>
 
 /* Whoever logs in often would otherwise give a guesser at the same address new attempts each time. */
@@ -152,6 +153,8 @@ static void issue_ban(struct mk_inst *i, const struct target *target, int64_t du
 			target->name);
 }
 
+static _Atomic bool has_seen_failure;
+
 static void on_failed(struct mk_inst *i, const struct mk_ev_login *ev)
 {
 	const struct settings *c = mk_inst_conf(i);
@@ -161,6 +164,9 @@ static void on_failed(struct mk_inst *i, const struct mk_ev_login *ev)
 	if ((ev->reason != MK_LOGIN_CREDENTIALS && ev->reason != MK_LOGIN_NO_ACCOUNT) ||
 	    !uses_password(ev->mechanism) || !read_client(c, ev->address, ev->mechanism, ev->name, &target))
 		return;
+	/* Right after an upgrade, only the sessions show that an address is a balancer's. */
+	if (!atomic_exchange(&has_seen_failure, true))
+		note_open_sessions(i);
 	target.network = network_of(c, &target.network);
 	known_remove(&target);
 	count = table_add_failure(table_of(i), &target, mk_wall_ms(), c->window);
@@ -312,6 +318,7 @@ static int start(struct mk_inst *i)
 	    (r = mk_rights_watch(i, &watcher)) < 0 ||
 	    (r = cluster_start(i)) < 0)
 		return r;
+	has_seen_failure = false;
 	mk_inst_set_data(i, table_new());
 	if ((r = store_start(i)) < 0)
 		stop(i);

@@ -24,7 +24,7 @@ struct network network_of(const struct settings *c, const struct network *addres
 struct ban ban_next(struct mk_inst *i, const struct target *target);
 /* Ends the target's ban on all nodes. Returns the record to store. */
 struct ban ban_lift(struct mk_inst *i, const struct target *target);
-/* Counts the accounts of the open sessions, which may be older than this instance. Jobs only. */
+/* Counts the accounts of the open sessions, which may be older than this instance. Workers and jobs. */
 void note_open_sessions(struct mk_inst *i);
 
 /* ---- shared.c: the networks that are never banned as a whole, except by hand ---- */

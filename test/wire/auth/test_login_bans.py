@@ -420,5 +420,5 @@ def test_sessions_from_before_the_start_show_that_an_address_is_shared(s, public
             c.bind()
         s.ctl("plugin", "start", "login-bans")
         guess_names(s, public)
-        until(lambda: not bans(s, public), 60)
-    assert login(s, public, s.account()) == OK
+        assert login(s, public, s.account()) == OK
+    assert "address banned after failed logins plugin=login-bans remote=%s " % public not in s.log()
