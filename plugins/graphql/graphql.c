@@ -59,7 +59,8 @@ static const struct mk_conf_item items[] = {
 		"in MongooseIM 6.8."),
 	MK_CONF_B(struct settings, keep_logins, "no",
 		"changeUserPassword leaves the account its sessions, tokens and push notifications, as in "
-		"MongooseIM. It then locks nobody out. So does a password that `import --sync` brings."),
+		"MongooseIM. It then locks nobody out. So does a password that `import --sync` brings. "
+		"A user's changePassword leaves her the sessions and push notifications."),
 	MK_CONF_FIELD(struct settings, export_folder, const char *, MK_CONF_FILE, MK_CONF_RELOAD, NULL, NULL,
 		"A folder besides the data directory in which retrievePersonalData may create files."),
 	MK_CONF_ENTRIES(struct settings, host_types, &type_schema, "Settings for single host types."),

@@ -83,6 +83,16 @@ def test_a_user_keeps_her_logins_if_she_asks_for_it():
         assert anna.is_online() and has_phone(anna)
 
 
+def test_graphql_keeps_her_logins_if_the_site_asks_for_it():
+    """MongooseIM's changePassword has no argument for that."""
+    with serving(["internal"], graphql={"keep_logins": True}) as s:
+        s.account("anna", password=PASSWORD)
+        anna = with_phone(s, "anna")
+        assert by_graphql(anna)
+        assert anna.is_online() and has_phone(anna)
+        assert not anna.logs_in() and Person(s, "anna", NEW).logs_in()
+
+
 @pytest.mark.parametrize("as_keys", [False, True])
 def test_a_password_that_a_sync_brings_ends_the_sessions(make_server, tmp_path, as_keys):
     s, file = make_server(), tmp_path / "import.xml"
