@@ -339,6 +339,15 @@ def test_mongooseims_apps_may_make_short_passwords(config):
     made.has("password_min: 1").reports(CHANGED, "any length")
 
 
+def test_the_report_says_that_removed_names_stay_taken(config):
+    made = config("mongooseim.toml", HOSTS + """[modules.mod_register]
+[modules.mod_auth_token]
+[modules.mod_keystore]
+  keys = [{ name = "provision_pre_shared", type = "file", path = "/etc/mongooseim/provision.key" }]
+""")
+    made.reports(CHANGED, "`reserve_removed: 0s`", "does not bring back a removed account")
+
+
 def test_mongooseims_tokens(config):
     made = config("mongooseim.toml", """general.hosts = ["a.test"]
 general.host_types = ["tenants"]

@@ -111,6 +111,9 @@ void take_common_defaults(struct host *h)
 		set(reg, "password_min", "1");
 		note(CHANGED, "register: passwords may have any length, as before; consider raising "
 			"`password_min`");
+		if (peek(reg, "reserve_removed") == NULL)
+			note(CHANGED, "register: users can't register the name of a removed account, unless "
+				"you write `reserve_removed: 0s`");
 	}
 	if (upload != NULL) {
 		set(upload, "per_day", "0");

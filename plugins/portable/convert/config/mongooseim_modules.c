@@ -470,6 +470,9 @@ static void read_tokens(struct host *h, struct node *module)
 	if (peek(tokens, "imported_key_file") == NULL)
 		note(CHANGED, "%s: the key token_secret is in no file, so its tokens end with the move, as "
 			"with a restart of all nodes", module->key);
+	if (peek(tokens, "provision_key_file") != NULL)
+		note(CHANGED, "%s: a provision token does not bring back a removed account, so call "
+			"registerUser first for such a name", module->key);
 }
 
 static void read_fast_tokens(struct host *h, struct node *module)
