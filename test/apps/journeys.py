@@ -7,6 +7,7 @@ FOLDER must be new. It gets each app's stanzas and warnings, and screenshots of 
 """
 
 import contextlib
+import functools
 import itertools
 import os
 import re
@@ -112,6 +113,29 @@ def new_group(owner, title, *guests):
     return room
 
 
+@functools.cache
+def the_friend():
+    server = Prosody(w, FRIENDS, w.machine(2))
+    server.start()
+    server.account("zoe")
+    anna.add("zoe@" + FRIENDS)
+    return Dino(w, "zoe", FRIENDS).first()
+
+
+@contextlib.contextmanager
+def visit():
+    zoe = the_friend().start()
+    try:
+        yield zoe
+    finally:
+        zoe.stop()
+
+
+def talk_openly(room, *devices):
+    for sender in devices:
+        arrive([say(sender, room, False)], sender, room, *devices)
+
+
 def all_works():
     inside(group, anna, laptop, ben, cara)
     each("sees Anna", [ben, cara], lambda d: d.sees(anna.jid))
@@ -145,11 +169,7 @@ def the_family_appears_as_contacts():
 
 @journey(4)
 def a_friend_on_prosody():
-    server = Prosody(w, FRIENDS, w.machine(2))
-    server.start()
-    server.account("zoe")
-    anna.add("zoe@" + FRIENDS)
-    zoe = Dino(w, "zoe", FRIENDS).first()
+    zoe = the_friend()
     try:
         until("Zoe is asked", lambda: zoe.asked_by(anna.jid))
         zoe.accept(anna.jid)
@@ -546,6 +566,47 @@ def the_room_and_the_names_of_a_new_family():
     inside(room, anna, laptop, ben, cara)
     talk(anna, room, ben, cara, laptop)
     talk(ben, room, anna, cara, laptop)
+
+
+@journey(38)
+def the_friend_enters_a_channel_made_in_gajim_by_its_address():
+    room = f"club{next(counter)}@conference.{DOMAIN}"
+    anna.create_channel("Club", room)
+    inside(room, anna)
+    with visit() as zoe:
+        zoe.join(room)
+        inside(room, zoe)
+        talk_openly(room, anna, zoe)
+
+
+@journey(39)
+def the_friend_is_invited_to_a_channel_made_in_dino():
+    room = f"choir{next(counter)}@conference.{DOMAIN}"
+    ben.join(room)
+    inside(room, ben)
+    with visit() as zoe:
+        ben.invite(room, zoe.jid)
+        follow(room, zoe)
+        cara.join(room)
+        inside(room, cara)
+        talk_openly(room, ben, cara, zoe)
+    with visit() as zoe:
+        inside(room, zoe)
+
+
+@journey(40)
+def the_friend_is_invited_to_a_group_made_in_dino():
+    room = f"trip{next(counter)}@conference.{DOMAIN}"
+    ben.join(room)
+    inside(room, ben)
+    ben.details(room)
+    until("the settings open", lambda: ben.setting("Members only", True))
+    ben.close_dialogs()
+    ben.settle()
+    with visit() as zoe:
+        ben.invite(room, zoe.jid)
+        follow(room, zoe)
+        talk_openly(room, ben, zoe)
 
 
 def run(numbers):

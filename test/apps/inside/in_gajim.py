@@ -254,6 +254,15 @@ def create(title):
     w._ui.create_button.emit("clicked")
 
 
+def create_channel(title, room):
+    w = window("CreateGroupchatWindow", account=A)
+    w._ui.name_entry.set_text(title)
+    w._ui.advanced_switch.set_active(True)
+    w._ui.address_entry.set_text(room)
+    w._ui.public_radio.set_active(True)
+    w._ui.create_button.emit("clicked")
+
+
 def groups():
     return [str(jid) for jid, data in module("MUC")._mucs.items() if data.state.is_joined]
 
