@@ -73,6 +73,9 @@ def test_questions_find_their_answers(site, reader):
             "Address already in use": "docs/trouble/troubleshooting.html#the-server-does-not-start",
             "takeover_wait": "docs/cluster/cluster-faults.html#settings",
             "postgres failover": "docs/cluster/database-failover.html#when-the-database-fails-over",
+            "install with docker": "docs/install/containers.html#containers",
+            "can't talk to users on other servers": "docs/chat/federation.html#federation",
+            "server doesn't start": "docs/trouble/troubleshooting.html#the-server-does-not-start",
             "fail2b": "docs/security/abuse.html#fail2ban"}.items():
         assert answer in reader.run("const input = document.querySelector('input');"
                                     "input.value = arguments[0]; input.dispatchEvent(new Event('input'));"

@@ -6,15 +6,20 @@ const EXCERPT_WORDS = 40;
 
 // A word of the query also finds the others of its group.
 const SYNONYMS = `2fa mfa factor, phone android iphone mobile, certificate cert, tls ssl https, settings config configure,
-  database db, postgresql postgres, memory ram, sso sign, account user, create add new, delete remove erase,
+  database db, postgresql postgres, memory ram, sso sign, account user people, create add new, delete remove erase,
   upgrade update, room channel muc, administrator admin, lock suspend disable deactivate, ban block, larger increase raise,
-  file upload attachment, history archive, contact roster, notification push, migrate move, monitor metrics prometheus`;
+  file upload attachment, history archive, contact roster, notification push, migrate move, monitor metrics prometheus,
+  container docker podman, talk reach, other another`;
 
 // So "limits.memory" and "max_size" are found by their parts too.
 lunr.tokenizer.separator = /[^\p{L}\p{N}]+/u;
 
 const stem = (word) => lunr.stemmer(new lunr.Token(word)).toString();
-const words = (text) => lunr.tokenizer(text).filter(lunr.stopWordFilter).map(String);
+// The tokenizer would leave "t" of "can't", and "s" of "user's", which are rare enough to decide the ranking.
+const CONTRACTIONS = /\b\w+n['’]t\b|\b['’](?:s|d|m|ll|re|ve)\b/gi;
+// lunr drops "other", but "other servers" are not "servers".
+const words = (text) => lunr.tokenizer(text.replace(CONTRACTIONS, ""))
+  .filter((token) => String(token) === "other" || lunr.stopWordFilter(token)).map(String);
 const groups = SYNONYMS.split(",").map((group) => words(group).map(stem));
 
 // The manual's answers come before the details in the source tree. The home page only has questions.
