@@ -94,6 +94,9 @@ static void run_with_storage(struct mk_cmd *call, const char *conf_path)
 	} else {
 		struct mk_store *st = mk_store_new();
 
+		if (mk_streq(call->command->name, "backups create") && mk_cmd_flag(call, "all") &&
+		    mk_offline_start_uploads(st, &d) < 0)
+			mk_cmd_warn(call, "missing uploads are not noticed: %s", mk_diag_text(&d));
 		call->command->run(NULL, call, st);
 		mk_store_job_end(st);
 		mk_store_free(&st);

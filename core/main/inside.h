@@ -201,6 +201,8 @@ void mk_app_load_installed(const struct mk_conf_list *folders);
 int  mk_offline_open(const char *conf_path, struct mk_diag *d);
 int  mk_offline_open_config(struct mk_config *c, struct mk_diag *d);   /* takes c */
 int  mk_offline_make_data_dir(const struct mk_config *c, struct mk_diag *d);
+/* After mk_offline_open: starts as much of the plugin upload as tells a backup which files are missing. */
+int  mk_offline_start_uploads(struct mk_store *st, struct mk_diag *d);
 void mk_offline_close(void);
 
 /* ---- plugins.c ---------------------------------------------------------------------- */

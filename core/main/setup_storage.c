@@ -12,8 +12,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <meerkat/array.h>
 #include <meerkat/io.h>
+#include "domain/domain.h"
 #include "main/restore.h"
+#include "store/store.h"
 #include "base/ban.h"
 
 /* Before the first start, the service manager has not made the folder yet. */
@@ -78,8 +81,70 @@ int mk_offline_open(const char *conf_path, struct mk_diag *d)
 	return r;
 }
 
+static struct {
+	struct mk_inst **v;
+	size_t n;
+} uploads;
+
+/* Without the plugins that it needs to serve. With `s3`, its files are no part of a backup. */
+static int start_upload(const struct mk_config *c, const struct mk_config_type *ct, struct mk_diag *d)
+{
+	struct mk_wanted *w;
+	const size_t n = mk_wanted_of(c, ct, &w);
+	const struct mk_node *settings = NULL;
+	struct mk_module *upload = NULL;
+	bool has_bucket = false;
+
+	for (size_t k = 0; k < n; k++) {
+		struct mk_module *m = mk_module_find(w[k].name);
+
+		has_bucket |= m != NULL && mk_plugin_gives(m->plugin, "svc:files/1");
+		if (mk_streq(w[k].name, "upload")) {
+			upload = m;
+			settings = w[k].node;
+		}
+	}
+	mk_free(w);
+	if (upload == NULL || has_bucket)
+		return 0;
+	struct mk_arena *a = mk_arena_new();
+	struct mk_inst *i;
+	void *values;
+	int r = mk_conf_check_plugin(upload->plugin, settings, "upload", a, d, &values);
+
+	if (r < 0) {
+		mk_arena_free(&a);
+	} else if ((r = mk_inst_start(upload, mk_host_type_get(ct->name), values, a, d, &i)) == 0) {
+		mk_everies_stop(i);    /* a backup deletes nothing              */
+		MK_PUSH(uploads.v, uploads.n) = i;
+	}
+	return r;
+}
+
+int mk_offline_start_uploads(struct mk_store *st, struct mk_diag *d)
+{
+	const struct mk_config *c = mk_app.config;
+	int r = 0;
+
+	if (c->type_count == 0 || mk_host_type_get(c->types[0].name) != NULL)
+		return 0;
+	for (size_t k = 0; k < c->type_count; k++)
+		mk_type_settings(mk_host_type_add(c->types[k].name), &c->types[k]);
+	for (size_t k = 0; r >= 0 && k < c->domain_count; k++)
+		r = mk_domain_add_configured(mk_strz(c->domains[k].name), c->domains[k].type);
+	if (r < 0 || (r = mk_domains_load(st)) < 0)
+		mk_diag_add(d, "the domains can't be read: %s", mk_strerror(-r));
+	for (size_t k = 0; r >= 0 && k < c->type_count; k++)
+		r = start_upload(c, &c->types[k], d);
+	return r;
+}
+
 void mk_offline_close(void)
 {
+	while (uploads.n != 0)
+		mk_inst_stop(&uploads.v[--uploads.n], 5000);
+	mk_free(uploads.v);
+	uploads.v = NULL;
 	if (mk_app.config != NULL)
 		mk_app_stop();
 }

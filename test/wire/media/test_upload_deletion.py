@@ -10,6 +10,7 @@ import time
 import pytest
 
 import mk
+import mk.dqlite
 from mk.backends import until
 from mk.nodes import Nodes
 from mk.regions import Regions
@@ -77,6 +78,8 @@ def test_files_in_the_bucket_are_not_missing(site, share, bucket):
     link = share(s, "anna")
     s.ctl("backup", "--all", s.path("backup"))
     assert s.ctl_json("upload", "remove-missing") == [] and get(s, link).body == b"anna"
+    s.stop()
+    mk.dqlite.ctl(s, "backups", "create", "--all")
 
 
 def test_an_empty_database_leaves_files_to_the_command(site, share):

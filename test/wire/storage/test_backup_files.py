@@ -10,7 +10,7 @@ import urllib.parse
 
 import pytest
 
-from mk import certs
+from mk import certs, dqlite
 from mk.http import Http
 
 # Relative to the server's folder.
@@ -96,6 +96,21 @@ def test_a_backup_that_lacks_uploads_is_incomplete(old, tmp_path, is_disabled):
     old.ctl("backup", tmp_path / "rows")
     shutil.move(tmp_path / "away", os.path.join(folder, domain))
     old.ctl("backup", "--all", file)
+
+
+@pytest.mark.parametrize("domain", [None, "later.test"])
+def test_a_stopped_server_notices_missing_uploads_too(old, tmp_path, domain):
+    if old.config["storage"]["default"] == "memory":
+        pytest.skip("memory is not durable")
+    if domain is not None:
+        assert put(old, old.ctl_json("upload", "slot", domain, "a.txt", 5)[0], b"12345", domain) == 201
+    old.stop()
+    assert "not noticed" not in dqlite.ctl(old, "backups", "create", "--all")
+    shutil.move(old.path("data", "upload", domain or old.domain), tmp_path / "away")
+    assert "1 uploaded file missing" in dqlite.ctl(old, "backups", "create", "--all", check=False)
+    dqlite.ctl(old, "backups", "create")
+    made = sorted(os.listdir(old.path("data", "saved-backups")))
+    assert ["incomplete" in name for name in made] == [False, True, False]
 
 
 def test_backups_are_complete_again_when_lost_uploads_are_given_up(old, tmp_path):
