@@ -146,6 +146,24 @@ def test_unsent_messages_end_with_the_logout(s, b, online, stays, place, other):
     b.shows(bob.bare, "Hello")
 
 
+def test_the_account_page_asks_before_it_deletes_unsent_messages(s, b, online):
+    phone, bob = online(s, 2)
+    begin(s, b, phone, bob)
+    s.signal.loses = "all"
+    b.write("lost")
+    end_session(s, phone.account)
+    b.shows(bob.bare, "Hello", "lost (not sent)")
+    b.open(s.url + "/account/")
+    b.press("Log out")
+    b.says("Messages not sent yet: 1.")
+    b.press("Cancel")
+    assert b.run("return " + ENTRIES % "localStorage") == 1
+    b.press("Log out")
+    b.submit("dialog[open]")
+    b.says("Stay logged in")
+    assert b.run("return " + ENTRIES % "localStorage") == 0
+
+
 def test_a_message_is_sent_again_with_its_encryption(s, b, online):
     phone, bob = online(s, 2)
     with ChatWindow() as his:

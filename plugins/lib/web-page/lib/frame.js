@@ -4,7 +4,8 @@ import { acceptProof, forgetProof } from "./ask-again.js";
 import { brand, footer, forgotPassword, loadBranding, siteName } from "./branding.js";
 import { loginForm } from "./login-form.js";
 import { menuLinks } from "./menu.js";
-import { button, clearNews, el, explain, keepInput, loadTexts, recoverFocus, reporting, t, tell } from "./parts.js";
+import { button, clearNews, dialog, el, explain, keepInput, loadTexts, recoverFocus, reporting, t, tell }
+	from "./parts.js";
 import { returnFromProvider } from "./providers.js";
 import { useLogin } from "./server.js";
 import { tabLogin } from "./tab-login.js";
@@ -27,7 +28,15 @@ function repeat(mine, ms, fn) {
 	}, ms);
 }
 
-const logoutButton = () => button(t("logout"), () => login.close().finally(showLogin), "small");
+// The shared login takes the chat's unsent messages with it.
+function logOut() {
+	const n = login.countUnsent?.() ?? 0;
+	const action = () => login.close().finally(showLogin);
+
+	return n === 0 ? action() : dialog({ title: t("logout"), text: t("logout_unsent", { n }), action });
+}
+
+const logoutButton = () => button(t("logout"), logOut, "small");
 
 function drawFrame(views, current) {
 	const names = Object.keys(views);

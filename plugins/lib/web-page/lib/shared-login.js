@@ -2,7 +2,7 @@
 //
 // On a shared computer it is encrypted with a pad in a cookie, which the browser deletes when it closes.
 
-import { forgetChatCopies, forgetUnsent } from "./chat-copies.js";
+import { forgetChatCopies, forgetUnsent, unsentEntries } from "./chat-copies.js";
 import { byPassword, bySession, request } from "./request.js";
 import { applyPad, padFor, parse, storage } from "./storage.js";
 
@@ -74,6 +74,7 @@ export const sharedLogin = {
 	authorization: () => login && bySession(login),
 	isTemporary: () => login.isTemporary,
 	byProvider: () => login?.byProvider,
+	countUnsent: () => unsentEntries(login?.name).length,
 	accept,
 	forget,
 	owner,

@@ -39,7 +39,6 @@ export default {
 		"wiederherstellen, daher bleiben sie mit Ihren Schlüsseln hier. Alle anderen werden aus " +
 		"diesem Browser entfernt.",
 	logout_failed: "Dieser Browser ist abgemeldet, aber der Server konnte das nicht bestätigen.",
-	logout_unsent: "Noch nicht gesendete Nachrichten: {n}. Beim Abmelden werden sie gelöscht.",
 	member_by_group: "Alle in „{group}“ sind hier Mitglied. Das kann nur Ihr Administrator ändern.",
 	members: "Mitglieder: {n}",
 	name: "Benutzername",

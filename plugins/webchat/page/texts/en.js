@@ -37,7 +37,6 @@ export default {
 	logout_encrypted: "Encrypted messages in this browser: {n}. The server can't bring them back, so " +
 		"they stay here, with your keys. All other messages are removed from this browser.",
 	logout_failed: "This browser is logged out, but the server could not confirm it.",
-	logout_unsent: "Messages not sent yet: {n}. Logging out deletes them.",
 	member_by_group: "Everybody in “{group}” is a member here. Only your administrator can change that.",
 	members: "Members: {n}",
 	name: "User name",

@@ -36,7 +36,6 @@ export default {
 	logout_encrypted: "Mensajes cifrados en este navegador: {n}. El servidor no puede recuperarlos, " +
 		"así que se quedan aquí, con tus claves. Los demás se borran de este navegador.",
 	logout_failed: "La sesión se ha cerrado en este navegador, pero el servidor no pudo confirmarlo.",
-	logout_unsent: "Mensajes sin enviar: {n}. Al cerrar la sesión se eliminan.",
 	member_by_group: "Todas las personas de «{group}» son miembros aquí. Solo el administrador puede " +
 		"cambiarlo.",
 	members: "Miembros: {n}",

@@ -39,7 +39,6 @@ export default {
 		"rétablir : ils restent donc ici, avec vos clés. Tous les autres sont retirés de ce " +
 		"navigateur.",
 	logout_failed: "Ce navigateur est déconnecté, mais le serveur n’a pas pu le confirmer.",
-	logout_unsent: "Messages non envoyés : {n}. La déconnexion les supprime.",
 	member_by_group: "Toutes les personnes de « {group} » sont membres ici. Seul votre " +
 		"administrateur peut le changer.",
 	members: "Membres : {n}",

@@ -26,6 +26,7 @@ export default {
 	login_by_password: "Ich habe ein eigenes Passwort für diesen Server",
 	login_ended: "Ihre Anmeldung ist beendet. Melden Sie sich neu an.",
 	logout: "Abmelden",
+	logout_unsent: "Noch nicht gesendete Nachrichten: {n}. Beim Abmelden werden sie gelöscht.",
 	menu: "Menü",
 	more: "Mehr",
 	name: "Name",

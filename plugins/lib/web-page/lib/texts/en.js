@@ -26,6 +26,7 @@ export default {
 	login_by_password: "I have a separate password for this server",
 	login_ended: "Your login has ended. Log in again.",
 	logout: "Log out",
+	logout_unsent: "Messages not sent yet: {n}. Logging out deletes them.",
 	menu: "Menu",
 	more: "More",
 	name: "Name",

@@ -28,6 +28,7 @@ export default {
 	login_by_password: "Tengo una contraseña propia para este servidor",
 	login_ended: "Tu sesión ha terminado. Inicia sesión de nuevo.",
 	logout: "Salir",
+	logout_unsent: "Mensajes sin enviar: {n}. Al cerrar la sesión se eliminan.",
 	menu: "Menú",
 	more: "Más",
 	name: "Nombre",

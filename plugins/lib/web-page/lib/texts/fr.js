@@ -28,6 +28,7 @@ export default {
 	login_by_password: "J’ai un mot de passe propre à ce serveur",
 	login_ended: "Votre connexion a pris fin. Reconnectez-vous.",
 	logout: "Déconnexion",
+	logout_unsent: "Messages non envoyés : {n}. La déconnexion les supprime.",
 	menu: "Menu",
 	more: "Plus",
 	name: "Nom",
