@@ -19,6 +19,7 @@
 #include "session/erased.h"
 #include "store/cursor.h"
 #include "store/inner.h"
+#include "store/tombstone.h"
 #include "base/ban.h"
 
 #define HOLDER "copy-holder"
@@ -283,10 +284,12 @@ static bool call_holder(struct mk_inst *i, const void *fns, void *call)
 	return true;
 }
 
+/* Unlike `offline purge`, this also covers the messages that sessions have. */
 static bool put_tombstones(struct mk_store *st, const struct mk_deletion *d)
 {
 	return mk_erased_mark_purged(st, d->owner, d->peer, d->until) == 0 && (mk_deletion_is_of_room(d) ||
-		mk_tombstone_purge_offline_until(st, d->owner, d->peer, d->until) == 0);
+		mk_tombstone_put_purged_offline(st, mk_jid_bare(d->owner), d->peer,
+			d->until != INT64_MAX ? d->until : mk_deletion_now()) == 0);
 }
 
 static int delete_in(struct mk_store *st, const struct mk_deletion *d, unsigned other_holders,

@@ -63,7 +63,7 @@ bool mk_may_be_erased(const struct mk_jid *owner, int64_t since)
 
 bool mk_tombstones_may_cover(const struct mk_jid *owner, const struct mk_stanza *s)
 {
-	return mk_may_be_erased(owner, mk_stanza_since(s));
+	return mk_may_be_erased(owner, mk_stanza_since(s)) || mk_may_be_purged(mk_stanza_since(s));
 }
 
 bool mk_may_be_purged(int64_t since) { return since <= atomic_load(&purged); }
@@ -270,7 +270,9 @@ int mk_tombstone_purge_offline_until(struct mk_store *st, const struct mk_jid *a
 {
 	struct offline_purge p = { account, until != INT64_MAX ? until : mk_deletion_now() };
 
-	mk_workers_call(spare_sessions, &p);
+	/* The purge of one sender's messages also means those that sessions have. */
+	if (peer.n == 0)
+		mk_workers_call(spare_sessions, &p);
 	if (is_expiry_due())
 		mk_tombstones_expire(st);
 	return mk_tombstone_put_purged_offline(st, mk_jid_bare(account), peer, p.until);

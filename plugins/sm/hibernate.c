@@ -7,7 +7,6 @@
 #include <meerkat/delivery.h>
 #include <meerkat/refusal.h>
 #include <meerkat/svc/sm.h>
-#include <meerkat/tombstone.h>
 
 #include "spool.h"
 
@@ -308,34 +307,13 @@ struct load {
 	struct spool_entry entries[];
 };
 
-/* Releases the messages that were purged from offline storage meanwhile. 0 or -MK_EIO. */
-static int drop_purged(struct mk_store *st, struct load *l)
-{
-	struct mk_stanza **kept = mk_arena_alloc(mk_store_arena(st), l->spool.rows * sizeof *kept);
-	uint32_t n = 0;
-
-	for (uint32_t k = 0; k < l->spool.rows; k++)
-		if (l->entries[k].uid != 0)
-			kept[n++] = mk_stanza_ref(l->entries[k].stanza);
-	const int r = n != 0 ? mk_tombstones_apply(st, l->client, kept, n) : 0;
-
-	for (struct spool_entry *e = l->entries; e < l->entries + l->spool.rows; e++) {
-		if (e->uid == 0)
-			continue;
-		if (*kept == NULL)
-			mk_stanza_unref(&e->stanza);
-		mk_stanza_unref(kept++);
-	}
-	return r < 0 ? -MK_EIO : 0;
-}
-
 static void load_work(struct mk_inst *, struct mk_store *st, void *data)
 {
 	struct load *l = data;
 
 	l->error = spool_read(st, &l->spool, l->client, l->entries);
 	if (l->error == 0)
-		l->error = drop_purged(st, l);
+		l->error = sm_drop_purged(st, l->client, l->entries, l->spool.rows);
 	if (l->error != -MK_EIO)
 		spool_delete(st, &l->spool, l->client);
 }

@@ -1010,6 +1010,7 @@ static void resume(struct mk_inst *i, struct mk_stream *st, const struct mk_elem
 	sm->flags |= RESUMED_FULL;
 	made_progress(sm, s);
 	sm->out.sent = sm->requested = sm->out.acked;
+	sm_apply_purges(sm, s);
 	sm->asked_at = 0;
 	sm->owes_ack = false;
 	sm->more_requests = 0;

@@ -25,7 +25,7 @@ enum {
 	OVER = 8,                      /* session_close ran                     */
 	DECIDING = 16,                 /* a job finds out whether it hibernates */
 	HIBERNATING = 32,              /* DETACHED, and its queue is in storage */
-	LOADING = 64,                  /* a job reads that; nothing is sent     */
+	LOADING = 64,                  /* a job reads that, or purges; nothing is sent */
 	RESUMED_FULL = 128,            /* the queue is full since a resumption  */
 };
 /* Of <resumed/>: not due, waits for in_durable, said. */
@@ -65,6 +65,12 @@ void sm_give_back(struct sm *sm, struct mk_session *s, bool is_replaced);
 void sm_send_queue(struct sm *sm, struct mk_session *s);
 /* retract.c: removes the content of unsent messages whose retractions are queued, too. */
 void sm_apply_retractions(struct sm *sm, const struct mk_session *s);
+/* In a job: releases the stanzas that were purged, and sets them to NULL. 0 or -MK_EIO. */
+struct spool_entry;
+int sm_drop_purged(struct mk_store *st, const struct mk_jid *client, struct spool_entry *v, uint32_t n);
+/* At a resumption, when none of the queue counts as sent: empties the messages that were purged. If there may
+ * be some, the session is LOADING until a job has found them. */
+void sm_apply_purges(struct sm *sm, struct mk_session *s);
 /* Restarts the timer of a detached session. */
 void sm_expire_after(struct sm *sm, struct mk_session *s, int64_t ms);
 /* End a session whose client has not come back, or whose queue is too long. */

@@ -11,6 +11,7 @@
 
 #define NONCE 12
 #define TAG   16
+#define DAY_MS INT64_C(86400000)       /* the longest resume_timeout            */
 
 enum { S_DOMAIN, S_USER, S_ID, S_SPOOL, S_NUMBER, S_POSITION, S_UID, S_STANZA, S_COLUMNS };
 static const struct mk_column columns[] = {
@@ -118,8 +119,9 @@ static bool read_row(const struct mk_value *v, const struct spool *sp, struct sp
 	if (entry->uid != 0) {
 		mk_stanza_set_uid(entry->stanza, entry->uid);
 		mk_stanza_set_stored(entry->stanza, true);
-		/* A purge covers only what is older than itself. */
-		mk_stanza_set_time(entry->stanza, mk_uid_wall_ms(v[S_ID].as.i));
+		/* A purge covers only what is older than itself, and the message has waited in memory before.
+		 * The time of its id could be before the oldest tombstone. */
+		mk_stanza_set_time(entry->stanza, mk_uid_wall_ms(v[S_ID].as.i) - DAY_MS);
 	}
 	return mk_stanza_to(entry->stanza) != NULL;
 }

@@ -55,9 +55,9 @@ def phone(sm):
     return make
 
 
-def room_of(owner, *others):
+def room_of(owner, *others, **config):
     room = Room("%s@conference.%s" % (owner.account.user, owner.account.domain))
-    room.create(owner, "owner")
+    room.create(owner, "owner", **config)
     for k, c in enumerate(others):
         room.join(c, "phone%d" % k)
     room.settled(owner, *others)
@@ -177,6 +177,47 @@ def test_a_sleeping_phone_gets_nothing_that_was_purged(make_server, sm, phone, c
     spammer.message(c.bare, "later")
     spammer.settle(c.bare)
     assert bodies(until_end(resume(sm, c), romeo)) == left
+
+
+@pytest.mark.parametrize("command, left", [
+    ("mam purge-sender {spammer}", ["wanted", "wanted by all", "later"]),
+    ("mam purge {user} 0 --with {spammer}", ["pills for all", "wanted", "wanted by all", "later"]),
+    ("mam purge {room} 0 --with {spammer}", ["pills", "wanted", "wanted by all", "later"])])
+@pytest.mark.parametrize("state", ["detached", "sleeps", "falls asleep"])
+def test_a_resumed_session_gets_nothing_purged(make_server, sm, phone, connect, state, command, left):
+    timeout = {"detached": "5m", "sleeps": "1s", "falls asleep": "4s"}[state]
+    s = make_server(settings(mam={}, sm={"resume_timeout": timeout}))
+    c, spammer, romeo = phone(s), connect(s.account(), server=s), connect(s.account(), server=s)
+    room = room_of(romeo, c, spammer, persistentroom=1)
+    if state == "sleeps":
+        sleep(c)
+    else:
+        c.ack()
+        c.ping()
+        c.reset()
+    for sender, body in (spammer, "pills"), (romeo, "wanted"):
+        sender.message(c.bare, body)
+        sender.settle(c.bare)
+        room.say(sender, body + (" for all" if sender is spammer else " by all"))
+        sender.settle(room.jid)
+    s.ctl(*command.format(user=c.bare, spammer=spammer.bare, room=room.jid).split())
+    spammer.message(c.bare, "later")
+    spammer.settle(c.bare)
+    if state == "falls asleep":
+        hibernates(c)
+    assert bodies(until_end(resume(sm, c), romeo)) == left
+
+
+def test_the_purge_of_an_account_reaches_its_detached_session(make_server, sm, phone, connect):
+    s = make_server(settings(mam={}, sm={}))
+    c, romeo = phone(s), connect(s.account(), server=s)
+    c.reset()
+    romeo.message(c.bare, "purged")
+    romeo.settle(c.bare)
+    s.ctl("mam", "purge", c.bare, 0)
+    romeo.message(c.bare, "later")
+    romeo.settle(c.bare)
+    assert bodies(until_end(resume(sm, c), romeo)) == ["later"]
 
 
 def test_a_long_queue_goes_to_storage_at_once(s, sm, phone, romeo):
