@@ -1183,6 +1183,8 @@ void svc_append(struct mk_inst *i, const struct mk_ev_stanza *ev, const struct m
 
 	box_append(i, ev, owner_of(owner), &e,
 		c->search ? words_of(a, entry->message) : MK_STR_NONE);
+	if (c->search && mk_streq(mk_elem_attr(entry->message, "type"), "error"))
+		versions_refuse(i, owner, &e, entry->message);
 	mk_metric_add(i, STORED, 1);
 }
 
@@ -1361,7 +1363,7 @@ int svc_replace(struct mk_inst *i, struct mk_store *st, const struct mk_jid *own
 	if (s == MK_STORE_OK && page.n == 0)
 		s = MK_STORE_NOTFOUND;
 	if (s == MK_STORE_OK)
-		s = versions_replace(st, o, &page.e[0], message, mk_uid());
+		s = versions_replace(st, o, &page.e[0], message, mk_uid(), &(bool){ false });
 	if (s == MK_STORE_OK)
 		mk_metric_add(i, RETRACTED, 1);
 	return mk_store_code(s);

@@ -360,6 +360,8 @@ enum mk_store_status runs_delete(struct mk_store *st, struct owner o, int64_t be
 
 /* ---- retract.c ----------------------------------------------------------------- */
 
+#define REACH 1000                     /* entries among which a message or its versions are looked for */
+
 /* Whether it asks for the retraction of another message (XEP-0424). */
 bool is_retraction(const struct mk_stanza *s);
 /* In a job: puts a tombstone in the place of the message that ev retracts, in the archive
@@ -390,9 +392,13 @@ const char *corrected_id(const struct mk_elem *message);
 /* In a job: search no longer finds the version before this correction. e needs its id, peer and direction. */
 enum mk_store_status versions_correct(struct mk_store *st, struct owner o, const struct entry *e,
 	const struct mk_elem *correction);
-/* In a job: puts the tombstone in the place of e and of its other versions. by_uid is of the retraction. */
+/* On a worker: if the error at e refuses a correction by the account, the search forgets that. */
+void versions_refuse(struct mk_inst *i, const struct mk_jid *account, const struct entry *e,
+	const struct mk_elem *error);
+/* In a job: puts the tombstone in the place of e and of its other versions. by_uid is of the retraction.
+ * *lacks_original: e is a correction, and the search for the original has ended at REACH. */
 enum mk_store_status versions_replace(struct mk_store *st, struct owner o, const struct entry *e,
-	const struct mk_elem *tombstone, int64_t by_uid);
+	const struct mk_elem *tombstone, int64_t by_uid, bool *lacks_original);
 
 /* ---- undecided.c --------------------------------------------------------------- */
 

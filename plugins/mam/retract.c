@@ -17,7 +17,6 @@
 
 #define NS_MUC_USER "http://jabber.org/protocol/muc#user"
 #define NS_MODERATE "urn:xmpp:message-moderate:1"
-#define ROWS 1000                      /* how far back the message is looked for */
 
 struct wish { const char *xmlns, *id; };
 
@@ -32,6 +31,7 @@ struct retraction {
 	struct wish wish;
 	const struct mk_elem *message; /* the retracting one, if it is known    */
 	bool names_own_id;             /* a room has no such place              */
+	bool *is_too_far;              /* set if a version may be beyond REACH; or NULL */
 };
 
 /* What s retracts, or xmlns NULL. */
@@ -175,7 +175,8 @@ struct applying {
 	struct mk_store *st;
 	const struct retraction *t;
 	enum mk_store_status status;
-	bool is_found;
+	bool is_found, lacks_original;
+	uint32_t seen;
 };
 
 static bool apply_to(void *arg, const struct entry *e)
@@ -185,6 +186,7 @@ static bool apply_to(void *arg, const struct entry *e)
 	struct mk_arena *a = mk_store_arena(x->st);
 	const struct mk_elem *was = !(e->flags & BOX_OUT) == !t->is_in ? find_in(t, e, a) : NULL;
 
+	x->seen++;
 	if (was == NULL)
 		return true;
 	x->is_found = true;
@@ -194,7 +196,7 @@ static bool apply_to(void *arg, const struct entry *e)
 		x->status = text_forget(x->st, t->owner, e->id);
 		return x->status <= MK_STORE_NOTFOUND && corrected_id(was) != NULL;
 	}
-	x->status = versions_replace(x->st, t->owner, e, tombstone(t, was, a), t->uid);
+	x->status = versions_replace(x->st, t->owner, e, tombstone(t, was, a), t->uid, &x->lacks_original);
 	if (x->status == MK_STORE_OK && x->inst != NULL)
 		mk_metric_add(x->inst, RETRACTED, 1);
 	return false;
@@ -203,7 +205,7 @@ static bool apply_to(void *arg, const struct entry *e)
 static enum mk_store_status search(struct applying *x)
 {
 	const struct retraction *t = x->t;
-	struct box_range r = { .after = INT64_MIN, .before = t->uid, .with = t->with, .limit = ROWS,
+	struct box_range r = { .after = INT64_MIN, .before = t->uid, .with = t->with, .limit = REACH,
 		.backward = true, .needs_texts = true };
 	int64_t id;
 
@@ -225,13 +227,15 @@ static enum mk_store_status search(struct applying *x)
 static enum mk_store_status apply(struct mk_inst *i, struct mk_store *st, const struct retraction *t)
 {
 	struct retraction wanted = *t;
-	struct applying x = { i, st, &wanted, MK_STORE_OK, false };
+	struct applying x = { .inst = i, .st = st, .t = &wanted };
 
 	if (t->wish.id == NULL)
 		return versions_correct(st, t->owner, &(struct entry){ .id = t->uid, .with = t->with,
 			.flags = t->is_in ? BOX_OUT : 0 }, t->message);
 	const enum mk_store_status s = search(&x);
 
+	if (t->is_too_far != NULL)
+		*t->is_too_far = x.is_found ? x.lacks_original : x.seen == REACH;
 	wanted.names_own_id = s <= MK_STORE_NOTFOUND && !x.is_found && owner_is_room(t->owner) &&
 		t->with.n != 0 && strcmp(t->wish.xmlns, NS_RETRACT) == 0;
 	return wanted.names_own_id ? search(&x) : s;
@@ -253,15 +257,31 @@ static struct retraction retraction_of(const struct mk_ev_stanza *ev, bool is_in
 		.account = is_in ? ev->from : ev->to, .message = mk_stanza_elem(ev->stanza) };
 }
 
+/* A sender of this server is answered by her own archive. A room could remove an occupant for an error. */
+static bool may_answer(const struct mk_ev_stanza *ev, bool is_in)
+{
+	return !mk_ev_is_replay(ev) && mk_stanza_type(ev->stanza) != MK_TYPE_GROUPCHAT &&
+	       (is_in || (mk_domain_type(ev->from) == NULL &&
+	                  mk_stanza_child(ev->stanza, "x", NS_MUC_USER) == NULL));
+}
+
 bool retract(struct mk_inst *i, struct mk_store *st, const struct mk_ev_stanza *ev, bool is_in)
 {
-	const struct retraction t = retraction_of(ev, is_in);
+	struct retraction t = retraction_of(ev, is_in);
+	bool is_too_far = false;
 
 	/* The core notes it only later. A row that another node writes after our search must find it. */
 	if (t.wish.id != NULL)
 		mk_retraction_note(NULL, &(struct mk_retraction){ .owner = t.account, .message = t.message,
 			.uid = t.uid });
-	return is_final(apply(i, st, &t));
+	t.is_too_far = &is_too_far;
+	if (!is_final(apply(i, st, &t)))
+		return false;
+	/* The retraction goes on, because apps can still hide the message. */
+	if (is_too_far && may_answer(ev, is_in))
+		mk_send_error(ev->stanza, ev->to, MK_ERR_NOT_ACCEPTABLE,
+			"The message is too far back to be deleted from the archive");
+	return true;
 }
 
 static struct mk_str bare_attr(const struct mk_elem *message, const char *name, const struct mk_jid *dflt)

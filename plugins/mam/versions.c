@@ -12,19 +12,18 @@
 #include "../lib/first-giver/first_giver.h"
 #include "mam.h"
 
-#define ROWS 1000                      /* how far they are looked for, each way */
-
 struct versions {
 	struct mk_store *st;
 	struct mk_arena *arena;        /* outlasts the walks                    */
 	bool (*fn)(struct versions *v, const struct entry *e, const struct mk_elem *message);
 	struct owner owner;
 	const struct entry *named;
-	const struct mk_elem *tombstone;       /* or the correction; it has their author */
+	const struct mk_elem *tombstone;       /* or the correction or error; it has their author */
 	int64_t until;
 	struct mk_map ids;             /* those by which a correction can name one */
 	const char *corrected;         /* the id that the oldest one so far corrects, or NULL */
 	int64_t oldest;
+	uint32_t seen;
 	enum mk_store_status status;
 };
 
@@ -53,6 +52,7 @@ static bool visit(void *arg, const struct entry *e)
 	const struct mk_elem *message = (e->flags & BOX_OUT) == (v->named->flags & BOX_OUT)
 		? entry_message(mk_store_arena(v->st), v->owner, e) : NULL;
 
+	v->seen++;
 	return message == NULL || !is_same_author(v->owner, e, message, v->tombstone) ||
 	       (v->fn(v, e, message) && v->status == MK_STORE_OK);
 }
@@ -64,7 +64,7 @@ static void walk(struct versions *v, struct box_range r,
 	enum mk_store_status s;
 
 	r.with = v->named->with;
-	r.limit = ROWS;
+	r.limit = REACH;
 	r.needs_texts = true;
 	v->fn = fn;
 	if (v->status == MK_STORE_OK && (s = box_each(v->st, v->owner, &r, visit, v)) != MK_STORE_OK)
@@ -157,7 +157,7 @@ enum mk_store_status versions_correct(struct mk_store *st, struct owner o, const
 }
 
 enum mk_store_status versions_replace(struct mk_store *st, struct owner o, const struct entry *e,
-	const struct mk_elem *tombstone, int64_t by_uid)
+	const struct mk_elem *tombstone, int64_t by_uid, bool *lacks_original)
 {
 	const struct mk_elem *message = entry_message(mk_store_arena(st), o, e);
 	struct versions v = { .st = st, .owner = o, .named = e, .tombstone = tombstone, .until = by_uid,
@@ -167,10 +167,59 @@ enum mk_store_status versions_replace(struct mk_store *st, struct owner o, const
 	if (v.corrected != NULL)
 		walk(&v, (struct box_range){ .after = INT64_MIN, .before = e->id, .backward = true },
 			find_oldest);
+	*lacks_original = v.corrected != NULL && v.seen == REACH;
 	walk(&v, (struct box_range){ .after = v.oldest - 1, .before = INT64_MAX }, replace_other);
 	/* Last, because a caller that finds its tombstone takes the work as done. */
 	if (v.status == MK_STORE_OK)
 		replace(&v, e, message != NULL ? message : tombstone);
 	mk_map_fini(&v.ids);
 	return v.status;
+}
+
+static bool forget_refused(struct versions *v, const struct entry *e, const struct mk_elem *message)
+{
+	if (!mk_streq(mk_elem_attr(message, "id"), mk_elem_attr(v->tombstone, "id")))
+		return true;
+	if (corrected_id(message) != NULL)
+		v->status = text_forget(v->st, v->owner, e->id);
+	return false;
+}
+
+struct refusal {
+	struct mk_arena *arena; /* has this too */
+	struct mk_jid *account;
+	struct entry entry;
+	const struct mk_elem *error;
+};
+
+static void refusal_work(struct mk_inst *, struct mk_store *st, void *refusal)
+{
+	const struct refusal *r = refusal;
+	struct versions v = { .st = st,
+		.owner = owner_of(r->account),
+		.named = &r->entry,
+		.tombstone = r->error };
+
+	walk(&v, (struct box_range){ .after = INT64_MIN, .before = r->entry.id, .backward = true },
+		forget_refused);
+}
+
+static void refusal_done(struct mk_inst *, void *refusal)
+{
+	struct refusal *r = refusal;
+
+	mk_jid_unref(&r->account);
+	mk_arena_free(&(struct mk_arena *){ r->arena });
+}
+
+/* The version before it does not get its words back, since that could overtake its deletion. */
+void versions_refuse(struct mk_inst *i, const struct mk_jid *account, const struct entry *e,
+	const struct mk_elem *error)
+{
+	struct mk_arena *a = mk_arena_new();
+	struct refusal *r = mk_arena_alloc(a, sizeof *r);
+
+	*r = (struct refusal){ a, mk_jid_ref(account), entry_copy(a, e), mk_elem_copy(a, error) };
+	r->entry.flags = BOX_OUT;
+	mk_job(i, refusal_work, refusal_done, r);
 }

@@ -298,6 +298,25 @@ def test_retraction_of_what_is_not_there(new):
     assert child(tomb[0].message, "retracted", RETRACT).get("id") in ("g-2", "g-3")
 
 
+@pytest.mark.parametrize("is_corrected", [False, True])
+def test_a_retraction_that_does_not_reach_its_message_gets_an_error(new, is_corrected):
+    a, b = new(), new()
+    for id_ in "far", "near":
+        a.message(b.jid, id_, id_=id_)
+        message(b)
+    for _ in range(10):
+        talk(a, b, 99)
+    talk(a, b, 9)
+    retract(a, b, "near", "r-1")
+    if is_corrected:
+        a.send("<message type='chat' to='%s' id='e'><body>new</body>"
+               "<replace xmlns='urn:xmpp:message-correct:0' id='far'/></message>" % b.jid)
+    retract(a, b, "far", "r-2")
+    error, = [e for e in a.settle(b.bare) if e.get("type") == "error" and name(e) == "message"]
+    assert error.get("id") == "r-2" and error.find("{*}error/{*}not-acceptable") is not None
+    assert [r.body for r in query(a).results[:2]] == ["far", None]
+
+
 def test_newest_of_one_id_is_retracted(new):
     """XEP-0424 7.1: ids need not be unique; what was said last is meant."""
     a, b = new(), new()

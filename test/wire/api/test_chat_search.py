@@ -6,6 +6,7 @@ import urllib.parse
 import pytest
 
 import mk
+from mk.backends import until
 from support.chat import App, Group, changes, listen
 
 pytestmark = pytest.mark.simulated(only=True)
@@ -111,3 +112,16 @@ def test_bad_input_and_a_missing_index_are_named(s, make_server):
     assert App(s, alice.account, App(s).who)("GET", "/search?text=a")[0] == 403
     status, answer = ask(App(listen(make_server(changes(mam={"search": False}), start=False)).start()), "a")
     assert status == 404 and "search: yes" in answer["detail"]
+
+
+def test_a_refused_edit_is_not_found(s):
+    alice, bob = App(s), App(s)
+    alice.send(bob, "price ten", client_id="m")
+    until(lambda: texts(bob, "price") == ["price ten"])
+    bob.ok("PUT", "/blocks/" + alice.jid)
+    alice("PUT", "/chats/%s/messages/m" % bob.jid, {"text": "price refused"})
+    until(lambda: texts(alice, "refused") == [])
+    assert texts(bob, "price") == ["price ten"]
+    bob.ok("DELETE", "/blocks/" + alice.jid)
+    alice.ok("PUT", "/chats/%s/messages/m" % bob.jid, {"text": "price eleven"})
+    assert texts(alice, "price") == ["price eleven"]
