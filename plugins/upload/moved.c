@@ -163,10 +163,11 @@ static int add_up(struct mk_inst *i, struct mk_store *st, const char *domain, co
 int upload_used(struct mk_inst *i, struct mk_store *st, const char *domain, const char *user,
 	struct upload_use *out)
 {
+	const mk_usec began = mk_now_usec();
 	const int r = add_up(i, st, domain, user, out);
 
 	if (r == 0)
-		upload_remember_use(domain, user, out);
+		upload_remember_use(domain, user, out, began);
 	return r;
 }
 

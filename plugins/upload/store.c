@@ -518,6 +518,7 @@ int upload_create_imported(struct mk_inst *i, struct mk_store *st, const struct 
 {
 	int r = create(i, st, s, true, fd_out);
 
+	upload_forget_use(s);
 	if (r == 0)
 		upload_add_to_total(i, s->size);
 	return r;
@@ -528,6 +529,7 @@ int upload_add_stored(struct mk_inst *i, struct mk_store *st, const struct uploa
 	upload_mark_bucket(i, st);
 	const int r = write_row(st, s, object, true, MK_ANY);
 
+	upload_forget_use(s);
 	if (r == 0)
 		upload_add_to_total(i, s->size);
 	return r;

@@ -228,7 +228,9 @@ int upload_count(struct mk_store *st, const char *domain, const char *user, uint
 /* recent.c: upload_used for the owner of a new slot. If the slot fits, the sums may be a few minutes old. */
 int upload_used_for_slot(struct mk_inst *i, struct mk_store *st, const struct upload_slot *s,
 	struct upload_use *out);
-void upload_remember_use(const char *domain, const char *user, const struct upload_use *use);
+void upload_remember_use(const char *domain, const char *user, const struct upload_use *use, mk_usec began);
+/* For a row that is added without a look at the quotas. */
+void upload_forget_use(const struct upload_slot *s);
 /* Sets bit N for each other region N in which the account has files. */
 int upload_former_regions(struct mk_store *st, const struct mk_jid *user, uint64_t *regions);
 /* Another region whose files of the domain get the same addresses; 0 if none that answers does. */
