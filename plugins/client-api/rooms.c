@@ -148,57 +148,32 @@ void room_show(struct ask *a) { ask_iq(a, a->other, false, query(a, NS_LIGHT "#i
 
 /* ---- the account's rooms --------------------------------------------------------------------- */
 
-/* One after the other: a->out has the rooms that were found, a->next is the one that is asked. */
-static void ask_next(struct ask *a);
-
-static void on_config(struct ask *a, uint16_t error, const struct mk_elem *config)
-{
-	struct mk_json *o = (struct mk_json *)(uintptr_t)mk_json_at(a->out, a->next++);
-
-	json_put_text(o, "subject", error == 0 ? text_in(a, config, "subject") : "");
-	ask_next(a);
-}
-
-static void ask_next(struct ask *a)
-{
-	const struct client_conf *c = mk_inst_conf(a->inst);
-	const char *id = json_optional_at(mk_json_at(a->out, a->next), "id");
-	struct mk_jid *service = NULL;
-
-	mk_jid_unref(&a->other);
-	if (id == NULL || mk_claim_address(c->rooms, mk_jid_domain(a->me), &service) < 0) {
-		struct mk_json *out = a->out;
-
-		say_json(a, 200, out);
-		return;
-	}
-	mk_jid_make(mk_strz(id), mk_jid_domain(service), MK_STR_NONE, &a->other);
-	mk_jid_unref(&service);
-	ask_iq(a, a->other, false, query(a, NS_LIGHT "#configuration"), on_config);
-}
-
 static void on_rooms(struct mk_inst *, const struct mk_cmd_told *told, void *data)
 {
 	struct ask *a = data;
 	struct mk_json *rows = NULL;
+	struct mk_buf o = { 0 };
 
 	if (told == NULL || (told->code != NULL && strcmp(told->code, "not-found") != 0)) {
 		say_nothing(a, 503);
 		return;
 	}
-	a->out = mk_json_array();
 	if (told->rows.n != 0)
 		mk_json_read(told->rows, NULL, &rows);
+	mk_buf_addc(&o, '[');
 	for (size_t k = 0; k < mk_json_count(rows); k++) {
-		const char *room = json_text_at(mk_json_at(rows, k), "room");
-		struct mk_json *o = mk_json_object();
+		const struct mk_json *row = mk_json_at(rows, k);
+		const char *room = json_text_at(row, "room");
 
-		json_put_str(o, "id", (struct mk_str){ room, strcspn(room, "@") });
-		json_put_text(o, "name", json_text_at(mk_json_at(rows, k), "name"));
-		mk_json_put(a->out, NULL, o);
+		add_text(&o, k == 0 ? "{\"id\":" : ",{\"id\":", (struct mk_str){ room, strcspn(room, "@") });
+		add_text(&o, ",\"name\":", mk_strz(json_text_at(row, "name")));
+		add_text(&o, ",\"subject\":", mk_strz(json_text_at(row, "subject")));
+		mk_buf_addc(&o, '}');
 	}
+	mk_buf_addc(&o, ']');
 	mk_json_free(&rows);
-	ask_next(a);
+	say_json_text(a, 200, (struct mk_str){ o.p, o.n });
+	mk_buf_free(&o);
 }
 
 void rooms_list(struct ask *a)

@@ -343,7 +343,7 @@ static const struct mk_arg list_args[] = {
 	{ "filter", MK_ARG_TEXT, true, "of those, only rooms with this text in the name or before the '@'" },
 	{ 0 } };
 COMMAND_AT(MK_CMD_THIS_REGION, list, "muc-light list", "GET /domains/{domain}/light-rooms",
-	"Lists the rooms of a domain, or of a user.", list_args, .result = "[room, name]")
+	"Lists the rooms of a domain, or of a user.", list_args, .result = "[room, name, subject]")
 {
 	const struct light_conf *conf = mk_inst_conf(i);
 	const struct mk_jid *user = mk_cmd_arg_jid(c, "user");
@@ -392,6 +392,7 @@ COMMAND_AT(MK_CMD_THIS_REGION, list, "muc-light list", "GET /domains/{domain}/li
 		mk_cmd_row(c);
 		mk_cmd_str(c, "room", room);
 		mk_cmd_str(c, "name", mk_arena_strndup(mk_store_arena(st), line[k].name.p, line[k].name.n));
+		mk_cmd_str(c, "subject", mk_str_copy(mk_store_arena(st), line[k].subject).p);
 		most--;
 	}
 	mk_jid_unref(&service);

@@ -104,8 +104,8 @@ int rooms_all(struct mk_store *st, const struct mk_jid *service, struct mk_str a
 int rooms_each(struct mk_inst *i, struct mk_store *st, struct mk_str domain,
 	int (*fn)(void *arg, struct mk_str room), void *arg);
 int rooms_count_all(struct mk_store *st, const struct mk_jid *service, uint64_t *out);
-/* A room's name and version, from rooms_describe. The version is 0 if the room is gone. */
-struct room_line { struct mk_str room, name; int64_t version; };
+/* A room's name, subject and version, from rooms_describe. The version is 0 if the room is gone. */
+struct room_line { struct mk_str room, name, subject; int64_t version; };
 int rooms_describe(struct mk_inst *i, struct mk_store *st, const struct mk_jid *service,
 	const struct mk_str *rooms, uint32_t n, struct room_line *out);
 /* As mk_profiles_svc.read: the titles of those rooms that the viewer is in. */

@@ -380,6 +380,8 @@ int rooms_read_titles(struct mk_inst *i, struct mk_store *st, const struct mk_ji
 static int describe(struct mk_inst *i, struct mk_store *st, const struct mk_jid *service,
 	const struct mk_str *rooms, uint32_t n, struct room_line *out)
 {
+	const struct light_conf *c = mk_inst_conf(i);
+	const struct mk_conf_map *fields = config_fields(&c->fields);
 	struct mk_arena *a = mk_store_arena(st);
 	struct mk_value *keys = mk_arena_alloc(a, 2 * (n + 1) * sizeof *keys);
 	const struct mk_value **key = mk_arena_alloc(a, (n + 1) * sizeof *key);
@@ -400,7 +402,10 @@ static int describe(struct mk_inst *i, struct mk_store *st, const struct mk_jid 
 		if (row[k].v == NULL)
 			continue;
 		out[k].version = row[k].v[R_VERSION].as.i;
-		out[k].name = title_in(i, a, &row[k]);
+		const struct mk_elem *config = config_in(a, &row[k]);
+
+		out[k].name = config_value(fields, config, "roomname");
+		out[k].subject = config_value(fields, config, "subject");
 		if (out[k].name.p == NULL && at != NULL)
 			out[k].name = (struct mk_str){ rooms[k].p, (size_t)(at - rooms[k].p) };
 	}

@@ -7,7 +7,7 @@ import types
 import pytest
 
 import mk
-from mk.api import basic
+from mk.api import Api, basic
 from mk.light import Light
 from mk.postgres import Postgres
 from mk.server import DOMAIN
@@ -43,7 +43,7 @@ def room(jid, *members):
 
 @pytest.fixture(scope="module")
 def s():
-    settings = changes(mam={"search": True}, chat={"rate": 0, "online_members": True})
+    settings = changes(mam={"search": True}, chat={"rate": 0, "online_members": True}, **{"client-api": {}})
     with contextlib.closing(Postgres(settings=["shared_preload_libraries=pg_stat_statements"])) as db:
         db.psql("CREATE EXTENSION pg_stat_statements")
         settings["storage"] = {"default": "pgsql", "backends": {"pgsql": db.settings_for("app")}}
@@ -120,6 +120,16 @@ def test_lists_of_people_who_have_block_lists(s):
     reader.chats()
     assert {jid: row["name"] for jid, row in within(s, BUDGET, reader.chats).items()} == {
         p.jid: None if p is PEOPLE[7] else p.user for p in PEOPLE}
+
+
+def test_the_client_apis_list_of_rooms(s):
+    app(s).ok("PATCH", "/light-rooms/%s/config" % GROUPS[3].jid, {"fields": 'subject=Tea "at" five'})
+    s.restart()      # no room is in memory
+    time.sleep(20)
+    with Api(s.http, basic(ANNA.jid, PASSWORD)) as api:
+        status, rooms = within(s, BUDGET, lambda: api("GET", "/api/rooms"))
+    assert status == 200 and rooms[:MANY] == [
+        {"id": g.jid[:3], "name": "Untitled", "subject": 'Tea "at" five' * (g is GROUPS[3])} for g in GROUPS]
 
 
 def test_last_logins(s):
