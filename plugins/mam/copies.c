@@ -5,6 +5,11 @@
  */
 #include "moved.h"
 
+#include <meerkat/cache.h>
+
+#define GATHERED_MAX 1000
+#define GATHERED_BYTES (512 << 10)
+
 /* Those of a page that say something yet: moved to its front; how many. */
 static uint32_t unsaid(struct box_page *page, bool spares_own)
 {
@@ -54,7 +59,48 @@ struct purging {
 	uint64_t *removed;
 	int64_t last;
 	enum mk_store_status status;
+	/* A conversation is read day by day, so its entries are gathered, and then emptied together. */
+	struct mk_arena *arena;
+	struct entry *gathered;
+	uint32_t n;
 };
+
+static bool remove_entries(struct purging *p, const struct entry *e, uint32_t n)
+{
+	const bool has_peer = p->d->peer.n != 0;
+
+	/* A full backend takes no note, but must still delete. */
+	p->is_noted = has_peer || purged_note(p->st, p->owner, p->last) == MK_STORE_OK;
+	p->status = (has_peer ? blank : box_delete)(p->st, p->owner, e, n);
+	if (p->status != MK_STORE_OK)
+		return false;
+	report_removed(p->st, p->owner, e, n);
+	*p->removed += n;
+	return true;
+}
+
+static bool remove_gathered(struct purging *p)
+{
+	MK_SCRATCH(p->st);
+	const bool is_done = p->n == 0 || remove_entries(p, p->gathered, p->n);
+
+	p->n = 0;
+	mk_arena_free(&p->arena);
+	return is_done;
+}
+
+static bool gather(struct purging *p, const struct entry *e, uint32_t n)
+{
+	if (p->n + n > GATHERED_MAX)
+		return remove_gathered(p) && remove_entries(p, e, n);
+	if (p->arena == NULL) {
+		p->arena = mk_arena_new();
+		p->gathered = mk_arena_alloc(p->arena, GATHERED_MAX * sizeof *p->gathered);
+	}
+	for (uint32_t k = 0; k < n; k++)
+		p->gathered[p->n++] = entry_copy(p->arena, &e[k]);
+	return mk_arena_bytes(p->arena) < GATHERED_BYTES || remove_gathered(p);
+}
 
 static bool purge_part(void *arg, struct box_page *part)
 {
@@ -64,14 +110,8 @@ static bool purge_part(void *arg, struct box_page *part)
 	p->last = part->e[part->n - 1].id;
 	/* An archive has no holes (XEP-0313 3.2), so messages in its middle lose only their content. */
 	uint32_t n = has_peer ? unsaid(part, p->d->reason == MK_DELETE_SENT) : part->n;
-	if (n != 0 && !p->d->is_dry_run) {
-		/* A full backend takes no note, but must still delete. */
-		p->is_noted = has_peer || purged_note(p->st, p->owner, p->last) == MK_STORE_OK;
-		p->status = (has_peer ? blank : box_delete)(p->st, p->owner, part->e, n);
-		if (p->status != MK_STORE_OK)
-			return false;
-		report_removed(p->st, p->owner, part->e, n);
-	}
+	if (n != 0 && !p->d->is_dry_run)
+		return (has_peer ? gather : remove_entries)(p, part->e, n);
 	*p->removed += n;
 	return true;
 }
@@ -83,6 +123,7 @@ enum mk_store_status purge_box(struct mk_store *st, struct owner o, const struct
 	struct purging p = { .st = st, .d = d, .owner = o, .is_noted = true, .removed = n };
 	enum mk_store_status s = box_each_part(st, o, &r, purge_part, &p);
 
+	remove_gathered(&p);
 	if (s == MK_STORE_OK)
 		s = p.status;
 	if (s != MK_STORE_OK || d->is_dry_run || d->peer.n != 0)

@@ -132,6 +132,26 @@ def test_the_client_apis_list_of_rooms(s):
         {"id": g.jid[:3], "name": "Untitled", "subject": 'Tea "at" five' * (g is GROUPS[3])} for g in GROUPS]
 
 
+def test_a_conversation_of_many_days_is_deleted(s):
+    def entry(k):
+        stamp = time.strftime("%FT%TZ", time.gmtime(time.time() - 3600 - (600 - k) * 7200))
+        return ("<result xmlns='urn:xmpp:mam:2' id='h%d'><forwarded xmlns='urn:xmpp:forward:0'>"
+                "<delay xmlns='urn:xmpp:delay' stamp='%s'/><message xmlns='jabber:client' type='chat' "
+                "from='%s@example.org/r' to='old@%s'><body>text %d</body></message></forwarded></result>"
+                % (k, stamp, "other" if k % 24 else "rare", DOMAIN, k))
+
+    # So many that a read does not cross the days between those of the conversation.
+    busy = [entry(k // 8 + 1).replace("id='h", "id='b%d-" % k) for k in range(4700) if (k // 8 + 1) % 24]
+    with open(s.path("old.xml"), "w") as f:
+        f.write("<server-data xmlns='urn:xmpp:pie:0'><host jid='%s'><user name='old'>%s"
+                "<archive xmlns='urn:xmpp:pie:0#mam'>%s</archive></user></host></server-data>"
+                % (DOMAIN, KEYS, "".join([entry(k) for k in range(0, 600, 24)] + busy)))
+    s.ctl("account", "import", s.path("old.xml"))
+    within(s, 100, lambda: s.command("mam delete", address="old@" + DOMAIN, **{"with": "rare@example.org"}))
+    left = s.ctl("account", "export", "-", "old@" + DOMAIN).stdout
+    assert left.count("<body>") == len(busy) and "<body>text 48<" not in left
+
+
 def test_last_logins(s):
     some = PEOPLE[10:]
     rows = within(s, 5, lambda: s.ctl_json("last", "logins", DOMAIN, *(p.user for p in some)))
