@@ -28,8 +28,32 @@ static bool is_foreign(const struct call *c, const struct node *n)
 
 /* ---- writing ------------------------------------------------------------------------------------- */
 
+/* The next nodes whose items are to be written. Each name follows '+', or '-' if a sync leaves it out. */
+struct names { char text[8 * LONGEST_NAME]; size_t n, next; bool are_last; };
 /* node: the last one that is done, or the one whose items are being written. */
-struct standing { bool is_second_half, is_open, in_node; char node[LONGEST_NAME + 1]; int64_t seq; };
+struct standing {
+	bool is_second_half, is_open, in_node;
+	char node[LONGEST_NAME + 1];
+	int64_t seq;
+	struct names names;
+};
+
+static void keep_names(struct names *to, const struct call *c, const struct node *nodes, uint32_t n,
+	bool more, const struct mk_portable *p)
+{
+	uint32_t k = 0;
+
+	to->n = to->next = 0;
+	for (; k < n && to->n + LONGEST_NAME + 2 <= sizeof to->text; k++) {
+		const size_t bytes = strnlen(nodes[k].name, LONGEST_NAME);
+
+		to->text[to->n++] = is_foreign(c, &nodes[k]) && mk_portable_is_sync(p) ? '-' : '+';
+		memcpy(to->text + to->n, nodes[k].name, bytes);
+		to->n += bytes;
+		to->text[to->n++] = '\0';
+	}
+	to->are_last = k == n && !more;
+}
 
 static void stand_at(struct standing *at, const char *node)
 {
@@ -71,13 +95,13 @@ static int put_subscription(struct call *c, const struct sub *s, void *subscribe
 	return 0;
 }
 
-static int put_people(struct call *c, const struct node *n, struct mk_portable *p)
+static int put_people(struct call *c, const struct node *n, struct people_found found, struct mk_portable *p)
 {
 	struct mk_elem *all = about(c, "affiliations", NS_OWNER, n);
 	struct subscribers subs = { p, n, 0 };
-	struct affiliate *a;
+	struct affiliate *a = NULL;
 	uint32_t count = 0;
-	int err = affils_read(c, n->name, NULL, &a, &count);
+	int err = found.has_affils ? affils_read(c, n->name, NULL, &a, &count) : 0;
 
 	for (uint32_t k = 0; err == 0 && k < count; k++) {
 		struct mk_elem *e = mk_elem_add(all, "affiliation", NULL);
@@ -86,15 +110,18 @@ static int put_people(struct call *c, const struct node *n, struct mk_portable *
 	}
 	if (err == 0 && mk_elem_first(all) != NULL)
 		mk_portable_put(p, all);
-	if (err == 0)
+	if (err == 0 && found.has_subs)
 		err = subs_each(c, n->name, put_subscription, &subs);
 	if (subs.n != 0)
 		mk_portable_close(p);
 	return err;
 }
 
+/* An export answers from its pages only while it does not return to a table (meerkat/read_in_order.h).
+ * So the names are kept, and the tables of people are first asked for all nodes. */
 static int write_configs(struct call *c, struct standing *at, struct mk_portable *p)
 {
+	struct people_found found = { 0 };
 	struct node *nodes;
 	uint32_t n = 0;
 	bool more;
@@ -102,9 +129,13 @@ static int write_configs(struct call *c, struct standing *at, struct mk_portable
 
 	if (err < 0 || (n == 0 && !at->is_open))
 		return err;
-	if (!at->is_open)
+	if (!at->is_open) {
 		mk_portable_open(p, mk_elem_new(c->arena, "pubsub", NS_OWNER));
+		keep_names(&at->names, c, nodes, n, more, p);
+	}
 	at->is_open = true;
+	if (n != 0)
+		err = people_exist(c, nodes[0].name, nodes[n - 1].name, &found);
 	for (uint32_t k = 0; err == 0 && k < n; k++) {
 		struct mk_elem *e = about(c, "configure", NS_OWNER, &nodes[k]);
 		stand_at(at, nodes[k].name);
@@ -118,7 +149,7 @@ static int write_configs(struct call *c, struct standing *at, struct mk_portable
 		struct call one = *c;
 
 		one.arena = mk_store_arena(c->st);
-		err = put_people(&one, &nodes[k], p);
+		err = put_people(&one, &nodes[k], found, p);
 	}
 	if (err == 0 && !more)
 		mk_portable_close(p);
@@ -129,29 +160,35 @@ static int write_items(struct call *c, struct standing *at, struct mk_portable *
 {
 	struct span s = { .limit = ITEMS, .bytes = PAGE_BYTES };
 	struct item *items;
-	struct node *node;
+	struct names *names = &at->names;
+	struct node *nodes;
 	uint32_t n = 0;
 	bool more;
 	int err;
 
-	if (!at->in_node) {
-		err = nodes_read(c, NULL, *at->node != '\0' ? at->node : NULL, 1, &node, &n, &more);
+	if (!at->in_node && names->next == names->n && !names->are_last) {
+		err = nodes_read(c, NULL, *at->node != '\0' ? at->node : NULL, NODES, &nodes, &n, &more);
 		if (err < 0 || (n == 0 && !at->is_open))
 			return err;
+		keep_names(names, c, nodes, n, more, p);
+	}
+	if (!at->in_node) {
+		const char *name = names->text + names->next;
 		struct mk_elem *all = mk_elem_new(c->arena, "pubsub", NS_PUBSUB);
 
 		mk_elem_set(all, ATTR_HAS_COPIES, c->at.is_account ? "true" : NULL);
 		if (!at->is_open)
 			mk_portable_open(p, all);
 		at->is_open = true;
-		if (n == 0) {
+		if (names->next == names->n) {
 			mk_portable_close(p);
 			return 0;
 		}
-		stand_at(at, node->name);
-		if (is_foreign(c, node) && mk_portable_is_sync(p))
+		names->next += strlen(name) + 1;
+		stand_at(at, name + 1);
+		if (*name == '-')
 			return 1;
-		mk_portable_open(p, about(c, "items", NS_PUBSUB, node));
+		mk_portable_open(p, about(c, "items", NS_PUBSUB, &(struct node){ .name = at->node }));
 		at->in_node = true;
 	}
 	s.after = at->seq;
@@ -209,7 +246,7 @@ static int write(struct mk_inst *i, struct mk_store *st, const struct mk_jid *us
 
 	if (r != 0 || at->is_second_half || !at->is_open)
 		return r;
-	*at = (struct standing){ .is_second_half = true };
+	*at = (struct standing){ .is_second_half = true, .names = at->names };
 	return 1;
 }
 

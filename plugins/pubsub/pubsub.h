@@ -323,6 +323,9 @@ int ties_of(struct call *c, struct mk_str user, struct tie **out, uint32_t *n_ou
 /* Calls fn for each tie in each domain. c->at need not be set. */
 int ties_each(struct call *c, void (*fn)(struct call *c, const struct tie *t));
 
+/* Whether any of the nodes from first to last has stored affiliations, or subscriptions. */
+struct people_found { bool has_affils, has_subs; };
+int people_exist(struct call *c, const char *first, const char *last, struct people_found *out);
 /* Deletes the affiliations and subscriptions of a removed account's nodes. */
 int people_erase(struct call *c);
 /* For `storage erase`: deletes the user's affiliations, except for bans, which are decisions of others. */

@@ -767,6 +767,23 @@ static void bounds_of(struct call *c, const char *node, const char *after, struc
 	b->before[2] = mk_textz(BEHIND_ALL);
 }
 
+int people_exist(struct call *c, const char *first, const char *last, struct people_found *out)
+{
+	const struct mk_value domain = mk_text(c->at.domain);
+	struct bounds low, high;
+	const struct mk_range r = { .size = sizeof r, .after = low.after, .before = high.before, .limit = 1 };
+	uint64_t affils = 0, subs = 0;
+
+	bounds_of(c, first, NULL, &low);
+	bounds_of(c, last, NULL, &high);
+	int err = status(c, mk_count_rows(c->st, &affil_table, &domain, &r, &affils));
+
+	if (err == 0)
+		err = status(c, mk_count_rows(c->st, &sub_table, &domain, &r, &subs));
+	*out = (struct people_found){ affils != 0, subs != 0 };
+	return err;
+}
+
 static int erase_rows(struct call *c, const struct mk_table *t, const char *node)
 {
 	const struct mk_value domain = mk_text(c->at.domain);

@@ -16,6 +16,10 @@ CROWD = ["u%d" % k for k in range(101, 400)]
 SERVERS = [pytest.param(kind, marks=pytest.mark.real_time("uses a database")) for kind in ("pgsql", "mysql")]
 
 
+def node(k):
+    return "urn:example:%02d" % k + "x" * 10 * k
+
+
 def user(name, contacts):
     items = "".join("<item jid='c%d@example.org' name='of %s' subscription='both'/>" % (k, name)
                     for k in range(contacts))
@@ -25,10 +29,14 @@ def user(name, contacts):
         "from='c@example.org/r' to='%s@%s'><body>%d for %s</body></message></forwarded></result>"
         % (k, time.strftime("%FT%TZ", time.gmtime(time.time() - 1000 + k)), name, DOMAIN, k, name)
         for k in range(contacts))
+    nodes = "".join("<items node='%s'><item id='a'><x xmlns='urn:example'>item %d of %s</x></item></items>"
+                    % (node(k), k, name) for k in range(min(contacts + 1, 30)))
     return ("<user name='%s'><query xmlns='jabber:iq:roster'>%s</query>"
             "<vCard xmlns='vcard-temp'><FN>card of %s</FN></vCard>"
             "<query xmlns='jabber:iq:private'><note xmlns='urn:example'>note of %s</note></query>"
-            "<archive xmlns='urn:xmpp:pie:0#mam'>%s</archive></user>" % (name, items, name, name, archive))
+            "<pubsub xmlns='http://jabber.org/protocol/pubsub'>%s</pubsub>"
+            "<archive xmlns='urn:xmpp:pie:0#mam'>%s</archive></user>"
+            % (name, items, name, name, nodes, archive))
 
 
 def room(k):
@@ -71,7 +79,9 @@ def test_an_export_of_many_accounts_and_rooms(make_server, connect, kind):
     found = users_of(export)
     assert sorted(found) == sorted(ODD + CROWD + ["u2", "far"]) and "r0@muclight.d33.test" in export
     for name in ODD + CROWD:
-        assert all(text % name in found[name] for text in ("card of %s<", "note of %s<", ">0 for %s<"))
+        assert all(text % name in found[name]
+                   for text in ("card of %s<", "note of %s<", ">0 for %s<", ">item 1 of %s<"))
+    assert re.findall("<items node='(urn:example[^']*)'", found["u10"]) == [node(k) for k in range(30)]
     for name in ODD + ["u2", "u200", "u399"]:
         assert found[name] == users_of(s.ctl("account", "export", "-", name + "@" + DOMAIN).stdout)[name]
     assert "beach.png" in found["u2"]
