@@ -221,27 +221,50 @@ void archive_load(void)
 
 /* ---- who reads behind what is queued -------------------------------------------------- */
 
-/* Of each owner (several share a place: they wait a little for each other). */
-#define MARKS 4096
-static _Atomic uint64_t marks[MARKS], text_marks[MARKS], list_marks[MARKS];
+/* The mark of each owner's last row. Owners share places, so each has several, and the lowest counts. With a
+ * single one, a reader would often wait for others' rows, and a batch of jobs would then read again. */
+#define MARK_BITS 15
+#define MARK_PLACES 3
+static _Atomic uint64_t marks[1 << MARK_BITS], text_marks[1 << MARK_BITS], list_marks[1 << MARK_BITS];
 #define UNWRITTEN_MS (10 * 60 * 1000)
 
 /* owner: owner_hash(). */
-static _Atomic uint64_t *mark_of(const struct mk_table *t, uint64_t owner)
+static _Atomic uint64_t *mark_place(const struct mk_table *t, uint64_t owner, unsigned k)
 {
 	_Atomic uint64_t *all = t == &archive_text ? text_marks : t == &archive_waiting ? list_marks : marks;
+	const uint64_t mixed = (owner >> 32 ^ owner) * UINT64_C(0x9e3779b97f4a7c15);
 
-	return &all[(owner >> 32 ^ owner) % MARKS];
+	return &all[(mixed << (k * MARK_BITS)) >> (64 - MARK_BITS)];
 }
 
 static void mark_set(const struct mk_table *t, uint64_t owner)
 {
-	atomic_store_explicit(mark_of(t, owner), mk_append_mark(t), memory_order_release);
+	const uint64_t mark = mk_append_mark(t);
+
+	for (unsigned k = 0; k < MARK_PLACES; k++) {
+		_Atomic uint64_t *place = mark_place(t, owner, k);
+
+		for (uint64_t old = *place; old < mark && !atomic_compare_exchange_weak(place, &old, mark);)
+			;
+	}
+}
+
+static uint64_t mark_of(const struct mk_table *t, struct owner o)
+{
+	const uint64_t owner = owner_hash(o);
+	uint64_t lowest = UINT64_MAX;
+
+	for (unsigned k = 0; k < MARK_PLACES; k++) {
+		const uint64_t mark = *mark_place(t, owner, k);
+
+		lowest = mark < lowest ? mark : lowest;
+	}
+	return lowest;
 }
 
 uint64_t box_mark(struct owner o)
 {
-	return atomic_load_explicit(mark_of(&archive_box, owner_hash(o)), memory_order_acquire);
+	return mark_of(&archive_box, o);
 }
 
 void box_note_appended(struct owner o, const struct mk_table *t)
@@ -251,9 +274,7 @@ void box_note_appended(struct owner o, const struct mk_table *t)
 
 enum mk_store_status see_appended_to(struct mk_store *st, struct owner o, const struct mk_table *t)
 {
-	uint64_t mark = atomic_load_explicit(mark_of(t, owner_hash(o)), memory_order_acquire);
-
-	return mk_append_wait(st, t, mark);
+	return mk_append_wait(st, t, mark_of(t, o));
 }
 
 enum mk_store_status see_appended(struct mk_store *st, struct owner o)
