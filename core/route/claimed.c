@@ -9,8 +9,10 @@
 
 #include "base/cluster_ops.h"
 #include "domain/region.h"
+#include "loop/cause.h"
 #include "loop/worker.h"
 #include "route/stage.h"
+#include "store/batched.h"
 #include "store/store.h"
 #include "base/ban.h"
 
@@ -191,7 +193,11 @@ static bool load(struct mk_parcel *p, const struct mk_claim_at *at, struct mk_en
 		.claim = at->claim->r->claim,
 		.job = { .run = load_run, .done = load_done, .is_urgent = true } };
 	mk_entity_hold(e);
-	mk_pool_submit(l->inst->pool, &l->job);
+	/* A client enters all its rooms at once. */
+	if (mk_cause != 0 && e->jid->local_n != 0)
+		mk_pool_submit_batched(l->inst->pool, &l->job, (uintptr_t)l->claim.load, e->jid);
+	else
+		mk_pool_submit(l->inst->pool, &l->job);
 	return true;
 }
 

@@ -43,7 +43,8 @@ def room(jid, *members):
 
 @pytest.fixture(scope="module")
 def s():
-    settings = changes(mam={"search": True}, chat={"rate": 0, "online_members": True}, **{"client-api": {}})
+    settings = changes(mam={"search": True}, chat={"rate": 0, "online_members": True}, muc={},
+                       **{"client-api": {}})
     with contextlib.closing(Postgres(settings=["shared_preload_libraries=pg_stat_statements"])) as db:
         db.psql("CREATE EXTENSION pg_stat_statements")
         settings["storage"] = {"default": "pgsql", "backends": {"pgsql": db.settings_for("app")}}
@@ -150,6 +151,28 @@ def test_a_conversation_of_many_days_is_deleted(s):
     within(s, 100, lambda: s.command("mam delete", address="old@" + DOMAIN, **{"with": "rare@example.org"}))
     left = s.ctl("account", "export", "-", "old@" + DOMAIN).stdout
     assert left.count("<body>") == len(busy) and "<body>text 48<" not in left
+
+
+def test_rooms_are_entered_together(s, connect):
+    halls = ["hall%d@conference.%s" % (k, DOMAIN) for k in range(MANY)]
+    for hall in halls:
+        s.command("muc create", room=hall, owner=ANNA.jid)
+    s.restart()
+    time.sleep(20)
+    anna = connect(ANNA, server=s, presence="")
+
+    def enter(rooms):
+        anna.send("".join("<presence to='%s/anna'><x xmlns='http://jabber.org/protocol/muc'/></presence>" % h
+                          for h in rooms))
+        owned = set()
+        while len(owned) < len(rooms):
+            e = anna.recv()
+            assert e.find("{*}x/{*}status[@code='201']") is None
+            if e.find("{*}x/{*}item[@affiliation='owner']") is not None:
+                owned.add(e.get("from"))
+
+    enter(halls[:1])      # the first entry has the registered nicknames read
+    within(s, 2 * MANY, lambda: enter(halls[1:]))
 
 
 def test_last_logins(s):
