@@ -29,6 +29,8 @@
 #define SLICE_USEC 4000                /* of a turn, for all sliced work together */
 #define SLICE_STEPS 4                  /* of MK_SLICE_ITEMS each, at most       */
 #define BATCH_POSTS 256                /* then the other workers begin on a large broadcast */
+#define TURN_WRITES 48                 /* see run_tasks                         */
+#define SHORT_TURNS 32
 
 struct own {
 	struct mk_worker w;            /* first                                 */
@@ -109,15 +111,31 @@ static unsigned run_mailbox(struct mk_worker *w)
 	return n;
 }
 
+/* Counts the tasks for the ends of turns. Most of them write to a socket. */
+static _Thread_local unsigned turn_end_tasks;
+
+/*
+ * A write costs ten times as much as the task that causes it, and that of a stored message can't wait in the
+ * backlog. So a turn ends after TURN_WRITES, and the other copies of a message to many stay in the queue.
+ * A worker that has not caught up after SHORT_TURNS needs long turns, whose writes take several stanzas.
+ */
 static bool run_tasks(struct mk_worker *w)
 {
+	static _Thread_local unsigned short_turns;
+	const unsigned before = turn_end_tasks;
 	struct mk_list *n = NULL;
 	struct mk_task *t;
 
 	for (unsigned i = 0; i < MK_TURN_TASKS && (n = mk_list_pop(&w->run)) != NULL; i++) {
 		t = MK_CONTAINER(n, struct mk_task, node);
 		t->run(t);
+		if (MK_UNLIKELY(turn_end_tasks - before >= TURN_WRITES) && short_turns < SHORT_TURNS) {
+			short_turns++;
+			break;
+		}
 	}
+	if (mk_list_empty(&w->run))
+		short_turns = 0;
 	return n != NULL;
 }
 
@@ -489,8 +507,10 @@ void mk_worker_run(struct mk_task *t)
 
 void mk_worker_at_turn_end(struct mk_task *t)
 {
-	if (!mk_list_linked(&t->node))
-		mk_list_push(&mk_self->turn_end, &t->node);
+	if (mk_list_linked(&t->node))
+		return;
+	mk_list_push(&mk_self->turn_end, &t->node);
+	turn_end_tasks++;
 }
 
 void mk_worker_backlog_add(struct mk_task *t)

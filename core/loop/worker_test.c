@@ -297,6 +297,61 @@ static void test_busy_tasks_let_messages_in(void **state)
 	assert_true(rounds > 0);
 }
 
+/* Copies of a message, each of which leaves a write for the end of its turn. */
+enum { COPIES = 5000 };
+static struct copy { struct mk_task task, write; uint64_t turn; int place; } copies[COPIES];
+static _Atomic int copies_written;
+
+static void write_copy(struct mk_task *t)
+{
+	struct copy *c = MK_CONTAINER(t, struct copy, write);
+
+	assert_int_equal(c->turn, mk_self->turns);
+	c->place = copies_written;
+	copies_written++;
+}
+
+static void run_copy(struct mk_task *t)
+{
+	struct copy *c = MK_CONTAINER(t, struct copy, task);
+
+	c->turn = mk_self->turns;
+	mk_worker_at_turn_end(&c->write);
+}
+
+static void send_copies(struct mk_worker *, void *n)
+{
+	copies_written = 0;
+	for (int k = 0; k < *(int *)n; k++) {
+		copies[k] = (struct copy){ .task.run = run_copy, .write.run = write_copy };
+		mk_worker_run(&copies[k].task);
+	}
+}
+
+static int most_copies_in_a_turn(int n)
+{
+	int most = 0;
+
+	mk_workers_call(send_copies, &n);
+	WAIT_FOR(copies_written == n);
+	for (int k = 0, first = 0; k < n; k++) {
+		assert_int_equal(copies[k].place, k);
+		first = copies[k].turn == copies[first].turn ? first : k;
+		most = k - first >= most ? k - first + 1 : most;
+	}
+	return most;
+}
+
+static void test_a_turn_writes_to_few_unless_the_worker_stays_behind(void **state)
+{
+	(void)state;
+	assert_int_equal(mk_workers_start(1, NULL, NULL), 0);
+	assert_in_range(most_copies_in_a_turn(1000), 2, 64);
+	assert_in_range(most_copies_in_a_turn(COPIES), 1000, COPIES);
+	assert_in_range(most_copies_in_a_turn(1000), 2, 64);
+	mk_workers_stop();
+}
+
 struct turn_seen { uint64_t turns; size_t bytes; };
 
 static void use_turn(struct mk_worker *w, void *arg)
@@ -963,6 +1018,7 @@ int main(void)
 		cmocka_unit_test(test_a_turn_has_an_order),
 		cmocka_unit_test(test_many_events_are_several_turns),
 		cmocka_unit_test(test_busy_tasks_let_messages_in),
+		cmocka_unit_test(test_a_turn_writes_to_few_unless_the_worker_stays_behind),
 		cmocka_unit_test(test_turn_memory_ends_with_the_turn),
 		cmocka_unit_test(test_what_was_posted_before_the_stop_is_run),
 		cmocka_unit_test(test_what_is_stopped_is_not_called),
