@@ -57,10 +57,17 @@ static _Atomic int64_t offset_ms[NODES];
 /* For a node that has not reported to this process: the time that its ids may have reached. */
 static _Atomic int64_t reached_ms[NODES];
 
+/* Above the number of each node that has reported. */
+static _Atomic int64_t nodes_end;
+
 static int64_t node_of(int64_t uid) { return uid >> 12 & (NODES - 1); }
 
 void mk_tombstones_note_clock(int64_t uid)
 {
+	int64_t end = nodes_end;
+
+	while (end <= node_of(uid) && !atomic_compare_exchange_weak(&nodes_end, &end, node_of(uid) + 1))
+		;
 	atomic_store(&offset_ms[node_of(uid)], mk_uid_wall_ms(uid) - mk_now_usec() / 1000);
 	atomic_store(&reached_ms[node_of(uid)], 0);
 }
@@ -75,7 +82,7 @@ static int64_t highest(const _Atomic int64_t *by_node)
 {
 	int64_t most = 0;
 
-	for (int k = 0; k < NODES; k++) {
+	for (int64_t k = 0, end = nodes_end; k < end; k++) {
 		int64_t ms = atomic_load_explicit(&by_node[k], memory_order_relaxed);
 
 		most = ms > most ? ms : most;
