@@ -21,6 +21,7 @@ struct entry {
 	uint32_t flags;
 	int64_t created;
 	struct mk_map members, rooms;  /* sets                                  */
+	const char **in_order;         /* the texts of members, sorted; that saves each roster a sort */
 	bool members_changed;          /* since index_take_changed              */
 };
 struct domain { struct mk_map_item item; char *name; struct mk_map groups; };
@@ -88,6 +89,22 @@ static struct entry *find(struct group_id id)
 static bool has_member(const struct entry *e, const struct mk_jid *user)
 {
 	return mk_map_get(&e->members, mk_jid_bare(user)) != NULL;
+}
+
+/* The number of members that come before this address. */
+static uint32_t place_of(const struct entry *e, struct mk_str address)
+{
+	uint32_t low = 0;
+
+	for (uint32_t high = e->members.count; low < high;) {
+		const uint32_t mid = low + (high - low) / 2;
+
+		if (str_order(mk_strz(e->in_order[mid]), address) < 0)
+			low = mid + 1;
+		else
+			high = mid;
+	}
+	return low;
 }
 
 static struct group copy_of(struct mk_arena *a, struct mk_str domain, const struct entry *e)
@@ -222,16 +239,16 @@ int index_contacts(struct mk_inst *, struct mk_store *, const struct mk_jid *use
 	groups = groups_of(mk_jid_domain(user));
 	MK_MAP_EACH(n, groups) {
 		const struct entry *e = (const struct entry *)n;
-		const struct mk_map_node *m;
+		const struct mk_map_item *own = mk_map_get(&e->members, mk_jid_bare(user));
 		const char *title = e->title;
 
-		if (!has_member(e, user))
+		if (own == NULL || (contact != NULL && !has_member(e, contact)))
 			continue;
-		m = contact == NULL ? mk_map_next(&e->members, NULL)
-			: (const struct mk_map_node *)mk_map_get(&e->members, mk_jid_bare(contact));
-		for (; m != NULL; m = contact == NULL ? mk_map_next(&e->members, m) : NULL)
-			if (!mk_str_eq(key_of(m), mk_jid_bare(user)))
-				fn(&(struct mk_roster_item){ .contact = key_of(m).p, .groups = &title,
+		const uint32_t first = contact != NULL ? place_of(e, mk_jid_bare(contact)) : 0;
+
+		for (uint32_t k = first; k < (contact != NULL ? first + 1 : e->members.count); k++)
+			if (e->in_order[k] != own->key.p)
+				fn(&(struct mk_roster_item){ .contact = e->in_order[k], .groups = &title,
 					.groups_n = 1, .flags = MK_ROSTER_TO | MK_ROSTER_FROM }, arg);
 	}
 	pthread_rwlock_unlock(&lock);
@@ -252,6 +269,7 @@ static void remove_entry(struct domain *d, struct entry *e)
 	group_count--;
 	set_clear(&e->members);
 	set_clear(&e->rooms);
+	mk_free(e->in_order);
 	mk_free(e->name);
 	mk_free(e->title);
 	mk_free(e);
@@ -303,6 +321,12 @@ static void replace_members(struct entry *e, struct addresses list)
 	mark_difference(e, &e->members, &members);
 	set_clear(&e->members);
 	e->members = members;
+	e->in_order = mk_realloc(e->in_order, (members.count + 1) * sizeof *e->in_order);
+	uint32_t k = 0;
+
+	MK_MAP_EACH(n, &members)
+		e->in_order[k++] = key_of(n).p;
+	qsort(e->in_order, k, sizeof *e->in_order, order_texts);
 }
 
 static void update_entry(struct entry *e, const struct group *g)
@@ -342,12 +366,20 @@ void index_put_member(struct group_id id, const char *address, bool is_member)
 	pthread_rwlock_wrlock(&lock);
 	e = find(id);
 	old = e != NULL ? mk_map_get(&e->members, mk_strz(address)) : NULL;
-	if (e != NULL && old == NULL && is_member) {
+	const uint32_t at = e != NULL ? place_of(e, mk_strz(address)) : 0;
+
+	if (e != NULL && old == NULL && is_member && *address != '\0') {
+		e->in_order = mk_realloc(e->in_order, (e->members.count + 1) * sizeof *e->in_order);
+		memmove(e->in_order + at + 1, e->in_order + at,
+			(e->members.count - at) * sizeof *e->in_order);
 		set_add(&e->members, mk_strz(address));
+		e->in_order[at] = mk_map_get(&e->members, mk_strz(address))->key.p;
 		mark_member(e, mk_strz(address));
 	} else if (old != NULL && !is_member) {
 		mark_member(e, mk_strz(address));
 		mk_map_remove(&e->members, &old->node);
+		memmove(e->in_order + at, e->in_order + at + 1,
+			(e->members.count - at) * sizeof *e->in_order);
 		mk_free(old);
 	}
 	pthread_rwlock_unlock(&lock);

@@ -275,9 +275,16 @@ int roster_items_all(struct mk_inst *i, struct mk_store *st, const struct mk_jid
 	m.arena = r.arena;
 	m.v = mk_arena_alloc(r.arena, r.n * sizeof *m.v);
 	m.address = mk_arena_alloc(r.arena, r.n * sizeof *m.address);
-	for (const struct given *g = r.first; g != NULL; g = g->next)
-		m.v[m.n++] = g->item;
-	qsort(m.v, m.n, sizeof *m.v, by_address);
+	/* The list has the last one first. The contacts of one group come in order. */
+	bool is_sorted = true;
+	uint32_t left = r.n;
+
+	for (const struct given *g = r.first; g != NULL; g = g->next) {
+		m.v[--left] = g->item;
+		is_sorted = is_sorted && (g->next == NULL || by_address(&g->next->item, &g->item) <= 0);
+	}
+	if (!is_sorted)
+		qsort(m.v, r.n, sizeof *m.v, by_address);
 	/* A contact may be given several times. */
 	m.n = 1;
 	for (uint32_t k = 1; k < r.n; k++)

@@ -124,15 +124,14 @@ static struct mk_str whole_address(const struct contacts *l, uint32_t at, char b
 	return (struct mk_str){ buffer, s.n + l->domain.n };
 }
 
-/* Where it is, or ought to be. */
-static uint32_t place(const struct contacts *l, struct mk_str contact, bool *found)
+/* Where it is, or ought to be. The search begins at the index `guess`. */
+static uint32_t place_near(const struct contacts *l, struct mk_str contact, uint32_t guess, bool *found)
 {
 	uint32_t low = 0, high = l != NULL ? l->n : 0;
 
 	*found = false;
 	contact = shortened(l, contact);
-	while (low < high) {
-		uint32_t mid = low + (high - low) / 2;
+	for (uint32_t mid = guess < high ? guess : high / 2; low < high; mid = low + (high - low) / 2) {
 		int o = str_order(contact, address(l, mid));
 		if (o == 0) {
 			*found = true;
@@ -144,6 +143,11 @@ static uint32_t place(const struct contacts *l, struct mk_str contact, bool *fou
 			low = mid + 1;
 	}
 	return low;
+}
+
+static uint32_t place(const struct contacts *l, struct mk_str contact, bool *found)
+{
+	return place_near(l, contact, UINT32_MAX, found);
 }
 
 uint32_t roster_find(const struct mk_roster *r, struct mk_str contact)
@@ -218,11 +222,12 @@ static void delete(struct mk_roster *r, uint32_t at)
 			l->v[k].at -= gone.n;
 }
 
-void roster_set(struct mk_roster *r, const char *contact, uint32_t flags)
+/* Returns its index. A roster is mostly read in order, so a new contact is likely to be the last. */
+static uint32_t set_flags(struct mk_roster *r, const char *contact, uint32_t flags)
 {
 	struct mk_str text = mk_strz(contact);
 	bool found;
-	uint32_t at = place(r->list, text, &found);
+	uint32_t at = place_near(r->list, text, r->list != NULL ? r->list->n - 1 : 0, &found);
 
 	if (found && flags != 0)
 		r->list->v[at].flags = flags & FLAGS_MASK;
@@ -230,7 +235,10 @@ void roster_set(struct mk_roster *r, const char *contact, uint32_t flags)
 		delete(r, at);
 	else if (flags != 0)
 		insert(r, at, text, flags);
+	return at;
 }
+
+void roster_set(struct mk_roster *r, const char *contact, uint32_t flags) { set_flags(r, contact, flags); }
 
 /* In any order. After a collision, clients see the new groups only at their next login. */
 static uint32_t hash_groups(const struct mk_roster_item *item)
@@ -244,21 +252,42 @@ static uint32_t hash_groups(const struct mk_roster_item *item)
 
 void roster_set_item(struct mk_roster *r, const struct mk_roster_item *item)
 {
-	bool found = false;
-	uint32_t at;
+	const uint32_t at = set_flags(r, item->contact, item->flags);
 
-	roster_set(r, item->contact, item->flags);
-	at = place(r->list, mk_strz(item->contact), &found);
-	if (found)
+	if (item->flags != 0)
 		r->list->v[at].groups = hash_groups(item) & 0x7fff;
 }
 
-bool roster_groups_differ(const struct mk_roster *r, const struct mk_roster_item *item)
+struct roster_known roster_compare(const struct mk_roster *r, const struct mk_roster_item *item,
+	uint32_t *next)
 {
 	bool found;
-	uint32_t at = place(r->list, mk_strz(item->contact), &found);
+	const uint32_t at = place_near(r->list, mk_strz(item->contact), *next, &found);
 
-	return found && r->list->v[at].groups != hash_groups(item);
+	*next = at + found;
+	if (!found)
+		return (struct roster_known){ 0 };
+	return (struct roster_known){ r->list->v[at].flags, r->list->v[at].groups != hash_groups(item) };
+}
+
+void roster_each_unlisted(const struct mk_roster *old, const struct mk_roster *now,
+	void (*fn)(const struct mk_jid *contact, uint32_t flags, void *arg), void *arg)
+{
+	char buffer[ADDRESS_MAX];
+
+	for (uint32_t k = 0, next = 0; old->list != NULL && k < old->list->n; k++) {
+		const struct mk_str contact = whole_address(old->list, k, buffer);
+		const uint32_t had = old->list->v[k].flags;
+		struct mk_jid *j = NULL;
+		bool found;
+		const uint32_t at = place_near(now->list, contact, next, &found);
+
+		next = at + found;
+		if ((had & ~(found ? now->list->v[at].flags : 0u) & MK_ROSTER_LISTED) &&
+		    mk_jid_parse(contact, &j) == 0)
+			fn(j, had, arg);
+		mk_jid_unref(&j);
+	}
 }
 
 static void mark_changed(struct mk_roster *r, struct mk_str contact, int64_t version_before)
@@ -587,27 +616,60 @@ static bool tell_watch(struct mk_inst *giver, const void *fns, void *arg)
 	return true;
 }
 
+static bool ask_watch(struct mk_inst *giver, const void *fns, void *user)
+{
+	const struct mk_jid **u = user;
+
+	if (((const struct mk_roster_watch_svc *)fns)->wants(giver, *u))
+		*u = NULL;
+	return *u != NULL;
+}
+
+bool roster_is_watched(struct mk_inst *i, const struct mk_jid *user)
+{
+	mk_service_each(i, mk_jid_domain(user), "roster-watch", 1, ask_watch, &user);
+	return user == NULL;
+}
+
+static bool takes_pushes(struct mk_inst *i, const struct mk_session *s)
+{
+	return mk_session_is_open(s) && roster_is_interested(i, s);
+}
+
+bool roster_wants_pushes(struct mk_inst *i, const struct mk_entity *e)
+{
+	for (const struct mk_session *s = mk_entity_sessions(e); s != NULL; s = mk_session_next(s))
+		if (takes_pushes(i, s))
+			return true;
+	return false;
+}
+
+void roster_push_send(struct mk_inst *i, const struct mk_entity *e, struct mk_stanza *push)
+{
+	int64_t n = 0;
+
+	for (struct mk_session *s = mk_entity_sessions(e); s != NULL; s = mk_session_next(s))
+		if (takes_pushes(i, s)) {
+			mk_session_send(s, push);
+			n++;
+		}
+	mk_metric_add(i, PUSHES, n);
+}
+
 static void push(struct mk_inst *i, const struct mk_entity *e, const struct mk_roster_change *c)
 {
 	const struct roster_conf *conf = mk_inst_conf(i);
 	struct mk_elem *query;
-	struct mk_stanza *s = NULL;
-	int64_t n = 0;
 
-	for (struct mk_session *ses = mk_entity_sessions(e); ses != NULL; ses = mk_session_next(ses)) {
-		if (!mk_session_is_open(ses) || !roster_is_interested(i, ses))
-			continue;
-		if (s == NULL) {
-			s = roster_push_new(c->user, NULL, conf->versioning ? c->version : -1, &query);
-			if (conf->versioning && roster_more(i, c->user) == ROSTER_MORE_FOR_NOW)
-				mk_elem_set(query, "ver", ROSTER_NO_VERSION);
-			add_item(query, c);
-		}
-		mk_session_send(ses, s);
-		n++;
-	}
+	if (!roster_wants_pushes(i, e))
+		return;
+	struct mk_stanza *s = roster_push_new(c->user, NULL, conf->versioning ? c->version : -1, &query);
+
+	if (conf->versioning && roster_more(i, c->user) == ROSTER_MORE_FOR_NOW)
+		mk_elem_set(query, "ver", ROSTER_NO_VERSION);
+	add_item(query, c);
+	roster_push_send(i, e, s);
 	mk_stanza_unref(&s);
-	mk_metric_add(i, PUSHES, n);
 }
 
 /* RFC 6121 2.5.2: with the item go its subscriptions, and requests. */

@@ -18,24 +18,30 @@ struct renewal {
 	struct mk_arena *arena;        /* holds this struct                     */
 	struct mk_jid *user;           /* ref                                   */
 	struct mk_roster *roster;      /* NULL: it could not be read            */
-	struct line *first;
+	struct line *first, *last;
 	const char **only;             /* of a partial renewal: roster has no other contacts */
 	uint32_t only_n;
 	struct roster_state state;     /* of a partial renewal                  */
 };
 
+static struct line *add_line(struct renewal *r, const struct mk_roster_item *item)
+{
+	struct line *l = mk_arena_alloc(r->arena, sizeof *l);
+
+	l->item = item;
+	*(r->last != NULL ? &r->last->next : &r->first) = l;
+	return r->last = l;
+}
+
 static void keep(const struct mk_roster_item *item, void *arg)
 {
 	struct renewal *r = arg;
-	struct line *l = mk_arena_alloc(r->arena, sizeof *l);
+	struct line *l = add_line(r, roster_item_keep(r->arena, item));
 
 	roster_set_item(r->roster, item);
-	l->item = roster_item_keep(r->arena, item);
 	if (item->request.n != 0)
 		l->request = (struct mk_str){ mk_arena_strndup(r->arena, item->request.p, item->request.n),
 			item->request.n };
-	l->next = r->first;
-	r->first = l;
 }
 
 static void work(struct mk_inst *i, struct mk_store *st, void *data)
@@ -112,23 +118,35 @@ static void tell_gone(const struct mk_jid *contact, uint32_t had, void *arg)
 static void tell_lines(struct comparing *c)
 {
 	const struct mk_roster *old = roster_of(c->entity);
-	/* The groups that other plugins give change without a new version. */
-	const bool has_given = roster_more(c->inst, c->r->user) != ROSTER_MORE_NONE;
+	const struct roster_conf *conf = mk_inst_conf(c->inst);
+	const enum roster_more more = roster_more(c->inst, c->r->user);
+	const bool has_ver = conf->versioning && more == ROSTER_MORE_FOR_NOW;
+	const bool may_share = c->version < 0 && !roster_is_watched(c->inst, c->r->user);
+	const bool wants_pushes = roster_wants_pushes(c->inst, c->entity);
+	uint32_t next = 0, n = 0;
 
-	for (const struct line *l = c->r->first; l != NULL; l = l->next) {
-		uint32_t had = roster_find(old, mk_strz(l->item->contact)), has = l->item->flags;
-		bool is_changed = ((had ^ has) & ~(uint32_t)MK_ROSTER_PENDING) ||
-			l->item->version > roster_version(old) ||
-			(has_given && roster_groups_differ(old, l->item));
+	for (const struct line *l = c->r->first; l != NULL; l = l->next, n++) {
+		const struct roster_known known = roster_compare(old, l->item, &next);
+		const uint32_t had = known.flags, has = l->item->flags;
+		const bool is_changed = ((had ^ has) & ~(uint32_t)MK_ROSTER_PENDING) ||
+			l->item->version > roster_version(old);
+		/* The groups that other plugins give change without a new version. */
+		const bool is_regrouped = more != ROSTER_MORE_NONE && known.has_other_groups;
 		struct mk_jid *contact = NULL;
 
-		mk_metric_add(c->inst, RENEWED, 1);
 		if (has & ~had & MK_ROSTER_PENDING)
 			show_request(c->entity, l->request);
-		if (is_changed && (has & MK_ROSTER_LISTED) && mk_jid_parsez(l->item->contact, &contact) == 0)
-			tell(c, contact, had, l->item);
-		mk_jid_unref(&contact);
+		if (!(has & MK_ROSTER_LISTED) || (!is_changed && !is_regrouped))
+			continue;
+		if (is_changed || !may_share) {
+			if (mk_jid_parsez(l->item->contact, &contact) == 0)
+				tell(c, contact, had, l->item);
+			mk_jid_unref(&contact);
+		} else if (wants_pushes) {
+			roster_push_send(c->inst, c->entity, shared_push(c->inst, l->item, has_ver));
+		}
 	}
+	mk_metric_add(c->inst, RENEWED, n);
 	tell_held(c, true);
 }
 
@@ -137,7 +155,7 @@ static void compare(struct mk_inst *i, struct mk_entity *e, struct renewal *r)
 	int64_t old = roster_version(roster_of(e));
 	struct comparing c = { i, e, r, old != roster_version(r->roster) ? old : -1, NULL };
 
-	roster_each(i, e, UINT32_MAX, tell_gone, &c);
+	roster_each_unlisted(roster_of(e), r->roster, tell_gone, &c);
 	tell_lines(&c);
 	roster_replace(e, &r->roster);
 }
@@ -184,12 +202,8 @@ void roster_renew_from(struct mk_inst *i, struct mk_entity *e, struct mk_roster 
 
 	r->roster = *fresh;
 	*fresh = NULL;
-	for (; items != NULL; items = items->next) {
-		struct line *l = mk_arena_alloc(r->arena, sizeof *l);
-
-		*l = (struct line){ .next = r->first, .item = items->i };
-		r->first = l;
-	}
+	for (; items != NULL; items = items->next)
+		add_line(r, items->i);
 	finish(i, e, r);
 }
 

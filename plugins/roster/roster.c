@@ -509,6 +509,13 @@ static void features(struct mk_inst *i, struct mk_stream *st, struct mk_elem *e)
 		mk_elem_add(e, "ver", "urn:xmpp:features:rosterver");
 }
 
+static int load(struct mk_module *m)
+{
+	const int r = roster_load_slots(m);
+
+	return r < 0 ? r : shared_pushes_load(m);
+}
+
 static int start(struct mk_inst *i)
 {
 	static const struct mk_iq iq = { .size = sizeof iq,
@@ -549,4 +556,4 @@ MK_PLUGIN(roster, "roster", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0",
 	.license = "BSD-2-Clause", .summary = "Keeps users' contacts (RFC 6121 2).",
 	.gives = gives, .conf = &schema, .tables = tables, .metrics = metrics,
 	.workarounds = workarounds,
-	.commands = roster_commands, .load = roster_load_slots, .start = start)
+	.commands = roster_commands, .load = load, .start = start)

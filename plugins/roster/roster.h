@@ -5,6 +5,7 @@
  * given.c    contacts that other plugins give, in jobs
  * memory.c   rosters in memory and pushes, at the user's home worker
  * effects.c  pushes, presence and PEP after any change
+ * shared_pushes.c  pushes that are the same for many users
  * far.c      changes of rosters whose home is another node
  * portable.c contacts that come from another server, or go there
  * renew.c    reads a roster again, and tells clients and contacts the difference
@@ -134,9 +135,15 @@ struct mk_roster *roster_new(const struct roster_state *s);
 void roster_free(struct mk_roster **r);
 /* Contacts in any order. */
 void roster_set(struct mk_roster *r, const char *contact, uint32_t flags);
-/* The same, and notes its groups for roster_groups_differ. */
+/* The same, and notes its groups for roster_compare. */
 void roster_set_item(struct mk_roster *r, const struct mk_roster_item *item);
-bool roster_groups_differ(const struct mk_roster *r, const struct mk_roster_item *item);
+/* What r has of the item's contact. *next is 0 at first, and makes this fast for items that come in order. */
+struct roster_known { uint32_t flags; bool has_other_groups; };
+struct roster_known roster_compare(const struct mk_roster *r, const struct mk_roster_item *item,
+	uint32_t *next);
+/* Calls fn for the contacts that only old lists, with their flags there. */
+void roster_each_unlisted(const struct mk_roster *old, const struct mk_roster *now,
+	void (*fn)(const struct mk_jid *contact, uint32_t flags, void *arg), void *arg);
 uint32_t roster_find(const struct mk_roster *r, struct mk_str contact);
 /* The contacts that may have changed after a version, up to out->version and out->seq. Removed ones are left
  * out. False: memory does not know, or they are more than ROSTER_FEW. */
@@ -169,6 +176,11 @@ void roster_replace_item(struct mk_entity *e, const struct mk_roster_item *item)
 bool roster_is_at(const struct mk_roster *r, const struct roster_state *s);
 /* Clients, and plugins that watch, see c. */
 void roster_tell(struct mk_inst *i, const struct mk_entity *e, struct mk_roster_change *c);
+/* Whether a plugin wants to see the changes of this roster. */
+bool roster_is_watched(struct mk_inst *i, const struct mk_jid *user);
+/* Whether a session of e has asked for the roster. Only those get a push. */
+bool roster_wants_pushes(struct mk_inst *i, const struct mk_entity *e);
+void roster_push_send(struct mk_inst *i, const struct mk_entity *e, struct mk_stanza *push);
 
 /* <item/> as clients see it (RFC 6121 2.1.2), a new last child of query. */
 void roster_item_add(struct mk_elem *query, const char *contact, uint32_t flags,
@@ -184,6 +196,13 @@ void roster_effects(struct mk_inst *i, const struct mk_entity *e, struct mk_rost
 /* Sends the contact the presence of e's sessions, or `unavailable` if it may no longer see them. */
 void roster_send_presence(struct mk_inst *i, const struct mk_entity *e, const struct mk_jid *contact,
 	bool may_see);
+
+/* ---- shared_pushes.c: on a worker ------------------------------------------------- */
+
+int shared_pushes_load(struct mk_module *m);
+/* The push of a listed item, which any user may be sent. Borrowed until the next call. has_ver: it has
+ * ROSTER_NO_VERSION. */
+struct mk_stanza *shared_push(struct mk_inst *i, const struct mk_roster_item *item, bool has_ver);
 
 /* ---- far.c ---------------------------------------------------------------------- */
 

@@ -121,6 +121,33 @@ def test_a_new_title(s, connect):
     assert group.addresses() == sorted([a.jid, b.jid])
 
 
+def test_members_share_the_pushes_of_a_new_title_only_where_their_items_agree(make_server, connect):
+    s = make_server({"server": {"workers": 1}, "host_types": {"people": {"plugins": {"groups": {}}}}})
+    accounts = [s.account() for _ in range(6)]
+    group = Group(s, *(account.jid for account in accounts), title="Old")
+    Group(s, accounts[0].jid, accounts[1].jid, title="Chess")
+    silent = connect(accounts[0], server=s, presence="")
+    clients = [online(connect, s, account) for account in accounts]
+    ok(clients[2].iq("set", "<query xmlns='%s'><item jid='%s' name='Dad'/></query>" % (
+        NS.ROSTER, accounts[0].jid)))
+    ids = set()
+    for title in "New", "Old":
+        group.do("retitle", title=title)
+        for c in clients:
+            pushed = {}
+            while len(pushed) < 5:
+                push = c.until(lambda e: e.get("type") == "set" and title in [g.text for g in e[0][0]])
+                assert push.get("to") == c.jid and push.get("from") in (None, c.bare)
+                pushed[push[0][0].get("jid")] = push[0][0]
+                ids.add(push.get("id"))
+            for jid, item in c.roster().items():
+                assert pushed[jid].attrib == item.attrib
+                assert sorted(g.text for g in pushed[jid]) == sorted(g.text for g in item)
+    assert len(ids) < 2 * 6 * 5
+    silent.send("<message to='%s'><body>end</body></message>" % silent.jid)
+    assert silent.until(lambda e: e.get("type") == "set" or mk.text(e, "body")).get("type") != "set"
+
+
 def test_a_member_names_a_contact_for_herself(s, connect):
     def change(attributes, groups=""):
         return a.iq("set", "<query xmlns='%s'><item jid='%s' %s>%s</item></query>" % (
