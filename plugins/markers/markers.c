@@ -22,6 +22,8 @@
 #define FROM_ROOM "from-room"          /* to the region of a MUC Light room     */
 #define NS_MAM   "urn:xmpp:mam:2"
 #define NS_LIGHT "urn:xmpp:muclight:0#affiliations"
+#define NS_DESTROY "urn:xmpp:muclight:0#destroy"
+#define FRESH_MS 5000
 
 struct markers_conf { bool keep_private; int64_t max_markers; };
 static const struct mk_conf_item items[] = {
@@ -130,13 +132,17 @@ static int account_removed(struct mk_inst *i, struct mk_store *st, const struct 
 
 /* ---- rooms of MUC Light, which write to all their users' bare addresses -------------------------- */
 
-struct left { struct mk_jid *user, *room; };
+struct left { struct mk_jid *user /* NULL: all */, *room; };
+
+/* The uid of the notices for which this worker has had a room's markers deleted. 0 after a new marker. */
+static _Thread_local int64_t cleared_for;
 
 static void left_job(struct mk_inst *, struct mk_store *st, void *data)
 {
 	const struct left *l = data;
 
-	markers_delete(st, mk_claim_domain(l->room), mk_jid_bare(l->room), mk_jid_bare(l->user));
+	markers_delete(st, mk_claim_domain(l->room), mk_jid_bare(l->room),
+		l->user != NULL ? mk_jid_bare(l->user) : MK_STR_NONE);
 }
 
 static void left_done(struct mk_inst *, void *data)
@@ -146,6 +152,23 @@ static void left_done(struct mk_inst *, void *data)
 	mk_jid_unref(&l->user);
 	mk_jid_unref(&l->room);
 	mk_free(l);
+}
+
+static void delete_soon(struct mk_inst *i, const struct mk_jid *room, const struct mk_jid *user)
+{
+	struct left *l = mk_alloc(sizeof *l);
+
+	l->user = user != NULL ? mk_jid_to_bare(user) : NULL;
+	l->room = mk_jid_ref(room);
+	mk_job(i, left_job, left_done, l);
+}
+
+/* After an older notice, a new room may have the name. */
+static bool was_just_destroyed(const struct mk_ev_stanza *ev)
+{
+	return mk_jid_is_bare(ev->from) &&
+	       mk_elem_child(mk_stanza_elem(ev->stanza), "x", NS_DESTROY) != NULL &&
+	       mk_wall_ms() - mk_uid_time(mk_stanza_uid(ev->stanza)) < FRESH_MS;
 }
 
 /* The room says that the user no longer belongs to it. */
@@ -163,16 +186,12 @@ static bool has_left(const struct mk_ev_stanza *ev)
 static void take_from_room(struct mk_inst *i, struct mk_stanza *s, const struct mk_jid *user,
 	const struct mk_jid *room)
 {
-	struct left *l;
-
-	if (!mk_jid_is_bare(room)) {
-		note(i, s, mk_claim_domain(room), user, room);
+	if (mk_jid_is_bare(room)) {
+		delete_soon(i, room, user);
 		return;
 	}
-	l = mk_alloc(sizeof *l);
-	l->user = mk_jid_to_bare(user);
-	l->room = mk_jid_ref(room);
-	mk_job(i, left_job, left_done, l);
+	note(i, s, mk_claim_domain(room), user, room);
+	cleared_for = 0;
 }
 
 static void look_at_room(struct mk_inst *i, struct mk_ev_stanza *ev)
@@ -186,7 +205,12 @@ static void look_at_room(struct mk_inst *i, struct mk_ev_stanza *ev)
 	    : !mk_jid_is_bare(ev->from) || !has_left(ev))
 		return;
 	if (!mk_region_is_remote(ev->from)) {
-		take_from_room(i, ev->stanza, ev->to, ev->from);
+		if (!was_just_destroyed(ev)) {
+			take_from_room(i, ev->stanza, ev->to, ev->from);
+		} else if (cleared_for != mk_stanza_uid(ev->stanza)) {
+			cleared_for = mk_stanza_uid(ev->stanza);
+			delete_soon(i, ev->from, NULL);
+		}
 		return;
 	}
 	/* The markers of a room are all in the room's region. */

@@ -12,6 +12,7 @@ from mk.backends import metric
 from mk.blocking import block
 from mk.light import Light
 from mk.postgres import Postgres
+from mk.pubsub import ok
 from mk.server import DOMAIN
 from support.tombstones import corrects, delivered_at_login, retracts
 
@@ -106,6 +107,30 @@ def test_the_hourly_walk_over_the_inboxes(make_server, connect):
     for member in team.members[::20]:
         rows = str(team.s.command("storage export", jid=member.jid)["rows"])
         assert "inbox_entry" in rows and "inbox_news" not in rows
+
+
+def test_a_destroyed_group_takes_its_markers_along(make_server, connect):
+    team = Team(make_server({"storage": {"default": "sqlite"},
+                             "host_types": {"people": {"plugins": {"markers": {}}}}}), connect)
+    reader = connect(team.members[7], server=team.s, presence="")
+    other, destroyed = team.new_room(team.members[7]), team.room
+
+    def rooms_with_markers():
+        rows = team.s.command("storage export", jid=reader.bare)["rows"]
+        return [room for room in (other, destroyed)
+                if any(room.jid in str(row) and "read-up-to-here" in str(row) for row in rows
+                       if row["table"] == "marker")]
+
+    def destroy():
+        ok(team.anna.iq("set", "<query xmlns='urn:xmpp:muclight:0#destroy'/>", to=destroyed.jid))
+        time.sleep(3)
+    for room in other, destroyed:
+        reader.send("<message to='%s' type='groupchat'><displayed xmlns='urn:xmpp:chat-markers:0' "
+                    "id='read-up-to-here'/></message>" % room.jid)
+    time.sleep(3)
+    assert rooms_with_markers() == [other, destroyed]
+    assert team.cost(destroy) < MEMBERS // 2
+    assert rooms_with_markers() == [other]
 
 
 def test_a_deletion_that_names_a_correction(team):
