@@ -69,6 +69,7 @@ def test_questions_find_their_answers(site, reader):
             "list all users": "docs/people/accounts.html#accounts",
             "delete a user": "docs/people/accounts.html#accounts",
             "back up the server": "docs/operate/backup.html#making-a-backup",
+            "user cannot login": "docs/trouble/troubleshooting.html#a-user-cant-log-in",
             "how to update": "docs/operate/upgrading.html#upgrading",
             "Address already in use": "docs/trouble/troubleshooting.html#the-server-does-not-start",
             "takeover_wait": "docs/cluster/cluster-faults.html#settings",

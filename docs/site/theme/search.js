@@ -9,7 +9,7 @@ const SYNONYMS = `2fa mfa factor, phone android iphone mobile, certificate cert,
   database db, postgresql postgres, memory ram, sso sign, account user people, create add new, delete remove erase,
   upgrade update, room channel muc, administrator admin, lock suspend disable deactivate, ban block, larger increase raise,
   file upload attachment, history archive, contact roster, notification push, migrate move, monitor metrics prometheus,
-  container docker podman, talk reach, other another`;
+  container docker podman, talk reach, other another, login log`;
 
 // So "limits.memory" and "max_size" are found by their parts too.
 lunr.tokenizer.separator = /[^\p{L}\p{N}]+/u;
