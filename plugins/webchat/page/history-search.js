@@ -31,6 +31,17 @@ async function scrollTo(content, message) {
 			e.scrollIntoView({ block: "center" });
 }
 
+// Converse draws its whole window again for each message of a page, without a pause for the browser.
+async function drawOnceAfter(content, work) {
+	if (content)
+		content.scheduleUpdate = () => work.catch(() => {}).then(() => content.performUpdate());
+	try {
+		await work;
+	} finally {
+		delete content?.scheduleUpdate;
+	}
+}
+
 function scrollToEnd(content) {
 	const bottom = content.model.messages.length - 1;
 
@@ -98,8 +109,7 @@ export function historySearch(_converse, env) {
 			(m.get(idKey(_converse, chat)) === wanted || m.get("aliases")?.includes(wanted)));
 		const find = () => withId(id);
 
-		await chat.messages.fetched;
-		if (!find()) {
+		async function fetchMessage() {
 			const original = replacedId(message) && await findOriginal(api, chat, id,
 				replacedId(message), message.getAttribute("from"));
 
@@ -109,6 +119,10 @@ export function historySearch(_converse, env) {
 				await u.mam.fetchArchivedMessages(chat, { mam: { start: time, end: time } });
 			await chat.msg_chain;
 		}
+
+		await chat.messages.fetched;
+		if (!find())
+			await drawOnceAfter(contentOf(chat), fetchMessage());
 		while (!contentOf(chat)?.querySelector("converse-chat-message")) {
 			if (chat.get("hidden") || !find())
 				return;
