@@ -13,8 +13,10 @@ import pytest
 import mk
 from mk import browser
 from mk.backends import until
+from mk.pubsub import Node
 from support.chat_oracle import Entry, Oracle
-from support.chat_window import DELETED, HAS_STARTED, ChatWindow, chat_site, post, reacts, shared_room
+from support.chat_window import (BOOKMARKS, DELETED, HAS_STARTED, ChatWindow, chat_site, post, reacts,
+                                 shared_room)
 from support.mam import all_bodies, query
 from support.tombstones import corrects, retracts, say, send
 
@@ -178,6 +180,7 @@ class ChangingStory:
 
     def __init__(self, s, b, connect, seed):
         self.s, self.b, self.random, self.oracle = s, b, random.Random(seed), Oracle()
+        self.connect = connect
         phone, self.bob, eve = (connect(s.account(), server=s, presence="") for _ in range(3))
         self.ann, self.room, self.eve = phone.account, shared_room(self.bob, phone), eve.bare
         self.carol, self.members = s.account().jid, {"Bob", self.ann.user}
@@ -355,6 +358,10 @@ class ChangingStory:
         self.disturbed(step, jid)
         self.check()
         if step == self.bob_removes_ann:
+            # Until the page has changed her bookmark, that would lead her back without a question.
+            phone = self.connect(self.ann, server=self.s)
+            until(lambda: "false" in mk.to_str(Node(self.ann.jid, BOOKMARKS).items(phone)))
+            phone.close()
             self.disturbed(self.bob_invites_ann, jid)
             self.b.agree()
             self.oracle.join(self.room.jid, "ann")
