@@ -76,8 +76,8 @@ void mk_worker_post(struct mk_worker *w, struct mk_msg *m);
  * current events or tasks. That is before it writes to its own clients. */
 void mk_worker_post_batched(struct mk_worker *w, struct mk_msg *m);
 /* Runs t in this turn, after what is queued; in the next one when this turn has
- * run MK_TURN_TASKS. A t that is queued already stays where it is. Its own
- * worker only. */
+ * run MK_TURN_TASKS, or its tasks have left many writes for its end. A t that is
+ * queued already stays where it is. Its own worker only. */
 void mk_worker_run(struct mk_task *t);
 /* Runs t once at the end of this turn; if called there, of the next, which
  * begins without waiting. t may be in the list already: no-op. A task is taken

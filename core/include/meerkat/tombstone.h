@@ -25,7 +25,8 @@ MK_API bool mk_ev_is_purged(const struct mk_ev_stanza *ev);
  * sessions have are not covered. A replay passes only the handlers below MK_PRIO_ROUTE, as a message that is
  * taken (mk_ev_is_taken). 0 or -MK_EAGAIN. */
 MK_API int mk_tombstone_purge_offline(struct mk_store *st, const struct mk_jid *account);
-/* The same for the messages with ids up to `until` from this bare address (n 0: from anybody). */
+/* The same for the messages with ids up to `until` from this bare address (n 0: from anybody). With an
+ * address, those that sessions have are covered too. */
 MK_API int mk_tombstone_purge_offline_until(struct mk_store *st, const struct mk_jid *account,
 	struct mk_str peer, int64_t until);
 /* In a job: whether a purge covers the owner's message with this bare peer and this id. 1, 0 or
