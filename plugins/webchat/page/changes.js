@@ -131,6 +131,14 @@ function draw({ api }) {
 	};
 }
 
+// When the list is sorted, an element that moves stops listening. That of the reactions would not begin again.
+function keepListening({ api }) {
+	api.elements.registry["converse-reactions"].prototype.initialize = function () {
+		if (this.hasUpdated)
+			this.updated(new Set(["model"]));
+	};
+}
+
 export function foldChanges(_converse) {
 	const { api, exports } = _converse;
 	let lookups = Promise.resolve();
@@ -222,4 +230,5 @@ export function foldChanges(_converse) {
 		api.listen.on(event, (_, attrs) => nameOf(attrs) ? { ...attrs, is_forwarded: true } : attrs);
 	api.listen.on("afterMessagesFetched", (chat) => chat.messages.forEach((m) => lookUp(chat, m)));
 	draw(_converse);
+	keepListening(_converse);
 }

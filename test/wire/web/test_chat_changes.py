@@ -78,6 +78,18 @@ def search(b, words, n):
     b.says(f"Messages found: {n}")
 
 
+def test_a_message_whose_element_has_moved_still_shows_new_reactions(s, b, online):
+    """Converse moves elements when it sorts its list."""
+    p = Pair(s, b, online, "direct")
+    p.post("Lunch")
+    p.open()
+    b.folds(p.jid, "Lunch")
+    b.run("const e = document.querySelector('converse-chat-message');"
+          "e.parentNode.insertBefore(e, e.nextSibling)")
+    p.post(payload=reacts("Lunch", "👍"))
+    b.folds(p.jid, "Lunch 👍1")
+
+
 @BOTH
 def test_a_reaction_or_an_edit_leaves_its_message_in_place(s, b, online, kind):
     p = Pair(s, b, online, kind)
