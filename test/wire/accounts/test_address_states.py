@@ -242,6 +242,8 @@ def codes_for(s, person):
                                            DOMAIN)
             args = {**{name: values.get(name, "word") for name in needed}, hers[0]: person.jid}
             found[c["name"]] = s.request(c["name"], **args).get("code")
+            if ORDER.get(c["name"]) == -1 and found[c["name"]] not in (None, "not-found"):
+                s.command(c["name"], **args, force=True)       # the other commands need the room
     return found
 
 
@@ -255,6 +257,7 @@ def test_commands(s):
         codes, ("account", "hidden", "undecided", "unused", "guest"))
     working = {name for name, code in account.items() if code is None}
     assert len(working) > 50 and guest == unused
+    assert None not in (undecided["muc create"], undecided["muc-light create"])
     assert {name for name in working if unused[name] is None} <= ANY_ADDRESS
     assert {name for name in working if hidden[name] is not None} <= NEED_HER_SOURCE
     assert {name for name, code in account.items() if code != "not-found" == undecided[name]} <= UNDO
