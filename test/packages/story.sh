@@ -10,7 +10,6 @@ export DEBIAN_FRONTEND=noninteractive PYTHONDONTWRITEBYTECODE=1
 
 debian/tests/chat
 debian/tests/plugin
-debian/tests/kit
 echo '== chatted; upgrading'
 # shellcheck disable=SC2016 # for the shell inside
 python3 test/packages/chat.py chat.example sh -ec '
@@ -22,6 +21,7 @@ python3 test/packages/chat.py chat.example sh -ec '
 meerkatctl status | grep -F "$(dpkg-deb -f /packages/new/meerkat_*.deb Version | sed 's/-.*//')"
 dpkg --verify meerkat
 ldconfig -p | grep -q libevent_core-
+debian/tests/kit                       # it builds a backend of this checkout, which needs the new headers
 
 if [ ! -d /run/systemd/system ]; then
 	meerkatctl stop
