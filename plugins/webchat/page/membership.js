@@ -153,6 +153,14 @@ export function followMembership(_converse, { Strophe: { NS }, stx }, connection
 		if (this.get("bookmarked") || state.bookmarks?.get(this.get("jid")))
 			close(this, false);
 	};
+	// Converse would open another conversation in the place of the room, which would then count as read.
+	for (const { prototype } of [exports.ChatBox, exports.MUC]) {
+		const { maybeShow } = prototype;
+
+		prototype.maybeShow = function (force) {
+			return force || closing.size === 0 ? maybeShow.call(this, force) : this;
+		};
+	}
 	api.listen.on("enteredNewRoom", (room) => noticesOf(room.get("jid")).forEach((e) => e.remove()));
 	return notices;
 }

@@ -26,6 +26,16 @@ function tidyMembers({ api, exports }) {
 		this.occupants.forEach((occupant) => occupant.save({ presence: "offline" }));
 	};
 
+	// When a page resumes its session, the room's notices arrive before Converse listens to them.
+	const { restoreFromCache } = exports.MUC.prototype;
+	exports.MUC.prototype.restoreFromCache = async function () {
+		const isRestored = await restoreFromCache.call(this);
+
+		if (isRestored)
+			this.occupants.fetchMembers().catch(console.warn);
+		return isRestored;
+	};
+
 	// Converse would list a member who enters or has written beside the entry from the room's list.
 	exports.MUC.prototype.initOccupants = function () {
 		initOccupants.call(this);

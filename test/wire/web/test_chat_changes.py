@@ -371,6 +371,28 @@ def test_a_removed_member_loses_the_group_and_gets_a_new_invitation(s, b, online
     b.folds(p.jid, "Hello")
 
 
+def test_a_lost_room_opens_no_other_conversation(s, b, online):
+    p = Pair(s, b, online)
+    p.open()
+    post(p.bob, p.ann.bare, "Sorry")
+    b.says("Sorry")
+    p.room.affiliation(p.bob, p.ann.bare, "none")
+    b.says("You are no longer a member of Garden")
+    post(p.bob, p.ann.bare, "Really")
+    b.lists((p.bob.bare, 2, "Really"))
+
+
+def test_members_who_came_while_the_page_was_closed_are_listed(s, b, online):
+    p, carol = Pair(s, b, online), s.account().jid
+    p.open()
+    b.show_members("Bob", p.ann.account.user)
+    b.open("about:blank")
+    p.room.affiliation(p.bob, carol, "member")
+    b.open(s.url + "/chat/")
+    b.until(HAS_STARTED)
+    b.show_members("Bob", carol, p.ann.account.user)
+
+
 def test_an_invitation_ends_with_its_membership(s, b, online):
     ann, (bob,) = s.account(), online(s, 1)
     lost, kept = (Room(f"{name}-{ann.user}@conference.{s.domain}") for name in ("lost", "kept"))
