@@ -166,6 +166,8 @@ install_old() {
 	local begun=$SECONDS
 	chroot "$here/root" sh -c 'apt-get install -y --no-install-recommends "$@" /packages/old/*.deb' sh "$@"
 	echo "== installed in $((SECONDS - begun)) s"
+	# The upgrade has no network, and may need further libraries.
+	chroot "$here/root" apt-get install -qq --download-only --no-install-recommends --only-upgrade 'meerkat*'
 }
 
 step_in_mounts() {
