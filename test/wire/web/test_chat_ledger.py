@@ -13,10 +13,8 @@ import pytest
 import mk
 from mk import browser
 from mk.backends import until
-from mk.pubsub import Node
 from support.chat_oracle import Entry, Oracle
-from support.chat_window import (BOOKMARKS, DELETED, HAS_STARTED, ChatWindow, chat_site, post, reacts,
-                                 shared_room)
+from support.chat_window import DELETED, HAS_STARTED, ChatWindow, chat_site, post, reacts, shared_room
 from support.mam import all_bodies, query
 from support.tombstones import corrects, retracts, say, send
 
@@ -27,6 +25,8 @@ SEEDS = range(int(FIRST), int(LAST or FIRST) + 1)
 STEPS, NOT_SENT = 8, " (not sent)"
 OUTBOX = "Object.entries(localStorage).filter(([key]) => key.startsWith('meerkat-outbox'))"
 SEND_AGAIN = "document.querySelectorAll('.unsent button:first-of-type').forEach((e) => e.click())"
+AGREES_OR_IS_BACK = """[document.querySelector('.modal[aria-hidden=false] form.confirm [type=submit]')].some(
+    (e) => e ? !e.click() : !!document.querySelector('#recent [data-jid="%s"]'))"""
 IS_READ = """[document.querySelector('converse-chat, converse-muc').model].some((chat) =>
     chat.get('read_id') === chat.messages.models.findLast((m) => chat.isChatMessage(m)).id)"""
 
@@ -180,7 +180,6 @@ class ChangingStory:
 
     def __init__(self, s, b, connect, seed):
         self.s, self.b, self.random, self.oracle = s, b, random.Random(seed), Oracle()
-        self.connect = connect
         phone, self.bob, eve = (connect(s.account(), server=s, presence="") for _ in range(3))
         self.ann, self.room, self.eve = phone.account, shared_room(self.bob, phone), eve.bare
         self.carol, self.members = s.account().jid, {"Bob", self.ann.user}
@@ -358,12 +357,10 @@ class ChangingStory:
         self.disturbed(step, jid)
         self.check()
         if step == self.bob_removes_ann:
-            # Until the page has changed her bookmark, that would lead her back without a question.
-            phone = self.connect(self.ann, server=self.s)
-            until(lambda: "false" in mk.to_str(Node(self.ann.jid, BOOKMARKS).items(phone)))
-            phone.close()
             self.disturbed(self.bob_invites_ann, jid)
-            self.b.agree()
+            # If the page could not change her bookmark, that leads her back without a question.
+            self.b.until(AGREES_OR_IS_BACK % self.room.jid)
+            self.b.until("!document.querySelector('.modal form.confirm')")
             self.oracle.join(self.room.jid, "ann")
             self.choose(self.room.jid)
 
