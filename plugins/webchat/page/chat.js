@@ -21,7 +21,7 @@ import { bridgeOutages } from "./offline.js";
 import { addOutbox } from "./outbox.js";
 import { sendChanges } from "./own-changes.js";
 import { showRecent } from "./recent.js";
-import { recover } from "./recover.js";
+import { forgetInterruptedStart, recover } from "./recover.js";
 import { adaptRooms } from "./rooms.js";
 import { followReading } from "./unread.js";
 import { addUserSearch } from "./user-search.js";
@@ -138,6 +138,7 @@ async function adapt(converse, config, pages) {
 
 	await loadTexts(USER_LANGUAGES);
 	await loadBranding(sharedLogin.name());
+	forgetInterruptedStart();
 	// No password is typed into this page.
 	replaceElement("converse-login-form",
 		() => [t("not_connected"), " ", el("a", { href: "./" }, t("again"))]);

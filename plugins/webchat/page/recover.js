@@ -1,6 +1,15 @@
 // Loads the page again where Converse does not recover from a lost connection. outbox.js keeps the messages.
 
-const QUIET_MS = 1000;
+const QUIET_MS = 1000, STARTING_KEY = "meerkat-starting";
+
+// Before Converse starts. If the page was left during its last start, Converse would resume that session, and
+// take what it had fetched so far for all. So it begins as in a new tab.
+export function forgetInterruptedStart() {
+	if (sessionStorage.getItem(STARTING_KEY))
+		for (const key of Object.keys(sessionStorage).filter((key) => key.startsWith("converse")))
+			sessionStorage.removeItem(key);
+	sessionStorage.setItem(STARTING_KEY, "yes");
+}
 
 // isReachable() resolves when the server answers.
 export function recover(_converse, { Strophe }, isReachable) {
@@ -21,8 +30,10 @@ export function recover(_converse, { Strophe }, isReachable) {
 	}
 
 	function endStart() {
-		if (api.connection.authenticated() && !isReloading)
-			root.dataset.started = "yes";
+		if (!api.connection.authenticated() || isReloading)
+			return;
+		sessionStorage.removeItem(STARTING_KEY);
+		root.dataset.started = "yes";
 	}
 
 	// The start is over when no request has been under way for a while.

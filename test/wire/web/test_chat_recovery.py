@@ -21,6 +21,15 @@ STORED = """new Promise((done) => indexedDB.open('converse-persistent').onsucces
         db.transaction(name).objectStore(name).getAll().onsuccess = (e) => got(e.target.result));
     done(JSON.stringify(await Promise.all([...db.objectStoreNames].map(read))));
     db.close(); })"""
+# Reloads at the first answer with this text, before the browser's database has what it says.
+RELOAD_AT = """window.WebSocket = class extends WebSocket { constructor(...args) {
+    super(...args);
+    this.addEventListener('message', ({ data }) => {
+        if (localStorage.hasReloaded || !data.includes(%r)) return;
+        localStorage.hasReloaded = true;
+        IDBObjectStore.prototype.put = () => ({});
+        setTimeout(() => location.reload(), 200);
+    }); } }"""
 CHAT = "document.querySelector('converse-chat')?.model"
 GAPS = CHAT + "?.messages.filter((m) => m.fetchMissingMessages && m.get('start'))"
 MEMBERS = "[...document.querySelectorAll('.occupant-nick')].map((e) => e.textContent.trim()).sort()"
@@ -173,6 +182,18 @@ def test_a_reload_shows_this_tabs_conversation_although_another_is_stored_as_ope
     b.reload()
     b.until("!!document.documentElement.dataset.started")
     assert b.run("return [...document.querySelectorAll('.chatbox[jid]')].map((e) => e.model.id)") == [own]
+
+
+@pytest.mark.parametrize("answer", ["jabber:iq:roster", "<conference"])
+def test_a_reload_during_the_start_loses_no_room_and_no_contact(s, b, online, answer):
+    ann, bob = online(s, 2)
+    room = shared_room(bob, ann)
+    ok(ann.iq("set", f"<query xmlns='jabber:iq:roster'><item jid='{bob.bare}' name='Robert'/></query>"))
+    b.devtools("Page.addScriptToEvaluateOnNewDocument", source=RELOAD_AT % answer)
+    b.log_in(s, ann.account)
+    b.until("performance.getEntriesByType('navigation')[0].type === 'reload'")
+    b.until(f"document.querySelector('#recent [data-jid=\"{room.jid}\"] .name')?.textContent === 'Garden'")
+    b.says("Robert")
 
 
 def test_after_an_interrupted_start_the_page_reloads_only_while_the_server_answers(s, b):
