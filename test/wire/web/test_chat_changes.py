@@ -189,6 +189,7 @@ def test_a_deletion_and_a_reaction_on_a_dead_link_are_marked(s, b, online, kind)
     b.folds(p.jid, "Hello", "oops")
     s.signal.loses = "all"
     b.react("Hello", "👍")
+    b.folds(p.jid, "Hello (waiting)", "oops")      # a reaction first loads the emojis
     b.delete("oops")
     b.folds(p.jid, "Hello (waiting)", "oops (waiting)")
     p.end_session()
