@@ -1,6 +1,6 @@
 AC_PREREQ([2.69])
 # The last release. The commit that changes this number is the next one (debian/README.md).
-AC_INIT([meerkat], [0.4.0], [], [meerkat])
+AC_INIT([meerkat], [0.5.0], [], [meerkat])
 AC_CONFIG_SRCDIR([core/include/meerkat/plugin.h])
 AC_CONFIG_AUX_DIR([build-aux])
 AC_CONFIG_HEADERS([config.h])

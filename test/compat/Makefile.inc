@@ -7,7 +7,7 @@ EXTRA_DIST += test/compat/README.md test/compat/data test/compat/story.py \
 	test/compat/write_older.py test/compat/test_mixed_caches.py test/compat/test_going_back.py \
 	test/compat/test_sync_baselines.py test/compat/postponed.py \
 	test/compat/imported.py test/compat/build.sh test/compat/commit.sh test/compat/test_upgrade_retention.py \
-	test/compat/test_abi_1_72.py
+	test/compat/attached.py test/compat/test_abi_1_72.py
 
 # The plugins of abi/MAJOR.MINOR/ are built with the public headers of their release, which come from git.
 if HAVE_HISTORY

@@ -20,6 +20,7 @@ from support.bucket import Bucket
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, HERE)
 import all_plugins  # noqa: E402
+import attached  # noqa: E402
 import company  # noqa: E402
 import imported  # noqa: E402
 import newer_plugins  # noqa: E402
@@ -28,10 +29,11 @@ import two_regions  # noqa: E402
 
 # How many tables the core and all shipped plugins of a release declare, without those of regions, and for
 # 0.1.0-2 without those of a cluster.
-TABLES = {"0.1.0-2": 64, "0.1.0-3": 97, "0.1.0-4": 107, "0.2.0": 119, "0.3.0": 121, "0.4.0": 129}
+TABLES = {"0.1.0-2": 64, "0.1.0-3": 97, "0.1.0-4": 107, "0.2.0": 119, "0.3.0": 121, "0.4.0": 129,
+          "0.5.0": 133}
 # The module that has written a release's data, and checks it.
 CONTENT = {"0.1.0-2": all_plugins, "0.1.0-3": newer_plugins, "0.1.0-4": newer_plugins,
-           "0.2.0": newer_plugins, "0.3.0": newer_plugins, "0.4.0": newer_plugins}
+           "0.2.0": newer_plugins, "0.3.0": newer_plugins, "0.4.0": newer_plugins, "0.5.0": newer_plugins}
 # The journal holds a few unacknowledged messages. When it is replayed, antispam notes their senders again.
 # acme asks the CA every few hours when to renew.
 REWRITTEN = {"antispam_known": ("since", "_version"), "acme_certificate": ("ask_at", "_version"),
@@ -41,20 +43,23 @@ TRANSIENT = {"archive_retracting", "http_session", "sm_spool", "unified_push_mes
              "tombstone"}
 # A release declares these only to open older data.
 UNUSED = {release: {"archive_writers"} for release in ("0.1.0-4", "0.2.0", "0.3.0", "0.4.0")}
+UNUSED["0.5.0"] = {"archive_writers", "upload_reset"}
 # A single server of that release left a cluster's tables out of its backup.
 NOT_IN_BACKUP = {"0.1.0-4": {"cluster_node", "session_ended"}}
 # These have their rows in the other archives of a release.
-ELSEWHERE = postponed.TABLES | company.TABLES | imported.TABLES | {"upload_moved"}
+ELSEWHERE = postponed.TABLES | company.TABLES | imported.TABLES | attached.TABLES | {"upload_moved"}
 # The rows that the unfinished retraction changes or merges.
 RETRACTED = {("archive_box", "rita"), ("archive_text", "rita"), ("archive_text", "ralf"),
              ("archive_waiting", "ralf"),
-             *((table, user) for table in ("inbox_news", "inbox_owner") for user in ("rita", "ralf"))}
+             *((table, user) for table in ("inbox_entry", "inbox_news", "inbox_owner")
+               for user in ("rita", "ralf"))}
 SQLITE = {"storage": {"default": "sqlite", "backends": None}}
 
 RELEASES = sorted(os.listdir(os.path.join(HERE, "releases")))
 WITH_POSTPONED = [r for r in RELEASES if r not in ("0.1.0-2", "0.1.0-3")]
 WITH_COMPANY = [r for r in WITH_POSTPONED if r != "0.1.0-4"]
 WITH_IMPORTED = [r for r in WITH_COMPANY if r not in ("0.2.0", "0.3.0")]
+WITH_ATTACHED = [r for r in WITH_IMPORTED if r != "0.4.0"]
 with_regions = pytest.mark.parametrize("release", [r for r in RELEASES if r != "0.1.0-2"])
 
 
@@ -101,7 +106,7 @@ def test_every_table_in_the_sources_has_rows(release, tmp_path):
     extract(release, "regions", tmp_path)
     folders = [tmp_path, tmp_path / "eu", tmp_path / "us"]
     for name, releases in (("postponed", WITH_POSTPONED), ("company", WITH_COMPANY),
-                           ("imported", WITH_IMPORTED)):
+                           ("imported", WITH_IMPORTED), ("attached", WITH_ATTACHED)):
         if release in releases:
             folders.append(tmp_path / name)
             extract(release, name, folders[-1])
@@ -162,6 +167,17 @@ def test_a_sync_goes_on_and_a_lower_keep_takes_effect(release, make_server, tmp_
     server.ctl("retention", "apply")
     sim.skip(2 * 86400)
     eventually(lambda: upload.get(server, notes["file"]).status == 404, 900)
+
+
+@pytest.mark.simulated(only=True, seed=4)          # it sets the clock too
+@pytest.mark.parametrize("release", WITH_ATTACHED)
+def test_uses_of_files_tokens_and_invitations_are_remembered(release, make_server, tmp_path):
+    notes = unpack(release, "attached", tmp_path)
+    sim.set_clock(0, 0)
+    sim.set_clock(0, notes["written"] + 60 - time.time())
+    server = attached.configure(make_server(SQLITE, start=False))
+    shutil.copytree(tmp_path / "data", server.path("data"))
+    attached.check(server.start(), notes)
 
 
 @pytest.mark.simulated                 # after five seconds, the inbox would merge its rows

@@ -1,12 +1,15 @@
 """Writes the data of one release, with rows in every table:
 
-    MEERKAT_BUILD=build python3 test/compat/write_release.py test/compat/releases/RELEASE
+    export MEERKAT_RELEASES=FOLDER MEERKAT_BUILD=build
+    python3 test/compat/write_release.py test/compat/releases/RELEASE
 
-The build is that of the release's commit, inside its source tree. It needs slapd, pebble and PostgreSQL.
+The build is that of the release's commit, inside its source tree. It needs slapd, pebble, PostgreSQL,
+and the last release, which build.sh puts into FOLDER.
 Makes killed.tar.xz, the data folder after kill -9; stopped.tar.xz, the data folder after an orderly stop;
 and backup.tar.xz. Each holds notes.json, too. Also makes regions.tar.xz, the folders of two regions;
 postponed.tar.xz, a data folder with work that waits; company.tar.xz, one with outside logins;
-imported.tar.xz, one that follows another server; and tables.txt, the names of all tables in the sources.
+imported.tar.xz, one that follows another server; attached.tar.xz, one with attached files; and tables.txt,
+the names of all tables in the sources.
 """
 
 import contextlib
@@ -24,6 +27,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 import mk  # noqa: E402
 from mk import slapd  # noqa: E402
 from mk.pebble import Pebble  # noqa: E402
+import attached  # noqa: E402
 import company  # noqa: E402
 import faults  # noqa: E402
 import imported  # noqa: E402
@@ -97,6 +101,7 @@ def write_table_names(into: str) -> None:
         for file in (root / folder).rglob("*.c"):
             if not file.stem.endswith(("_test", "_fuzz", "_bench")) and "examples" not in file.parts:
                 names.update(re.findall(r'struct mk_table \w+ =[^;"]*"(\w+)"', file.read_text()))
+    names.remove("group_contact")      # the form of exported rows, which are not stored
     pathlib.Path(into, "tables.txt").write_text("".join(name + "\n" for name in sorted(names)))
 
 
@@ -114,3 +119,4 @@ if __name__ == "__main__":
                  lambda server: postponed.fill(postponed.configure(server).start()))
     write_folder(os.path.join(sys.argv[1], "company"), company.fill)
     write_folder(os.path.join(sys.argv[1], "imported"), imported.fill)
+    write_folder(os.path.join(sys.argv[1], "attached"), attached.fill)
